@@ -7,7 +7,7 @@
 use serde::{Deserialize, Serialize};
 
 pub use crate::protocol::{ChangeOutcome, ChangeRejection, TransferRejection};
-use crate::protocols::hybrid::{PartEvent, rounds};
+use crate::protocols::hybrid::{InnerEvent, rounds};
 pub use crate::protocols::raft::{
     CommitReason, FollowerReason, IgnoreReason, Limit, SnapshotReason, TimerReason, VoteRejection,
 };
@@ -52,13 +52,13 @@ impl<E: Into<Self>> From<ReplicaEvent<E>> for Event {
     }
 }
 
-impl From<PartEvent> for Event {
-    fn from(event: PartEvent) -> Self {
+impl From<InnerEvent> for Event {
+    fn from(event: InnerEvent) -> Self {
         match event {
-            PartEvent::Switch(event) => Self::Hybrid(event),
-            PartEvent::Rounds(event) => Self::Rounds(event),
-            PartEvent::Opening(event) => Self::Opening(event),
-            PartEvent::Bft(event) => Self::Pbft(event),
+            InnerEvent::Switch(event) => Self::Hybrid(event),
+            InnerEvent::Rounds(event) => Self::Rounds(event),
+            InnerEvent::Opening(event) => Self::Opening(event),
+            InnerEvent::Bft(event) => Self::Pbft(event),
         }
     }
 }

@@ -296,7 +296,7 @@ fn rounds_batches<'a>(
 ) -> Vec<&'a Batch> {
     let mut batches = Vec::new();
     let lacks_snapshot = hard.stable.as_ref().is_some_and(|stable| stable.proof.checkpoint.index > last_index);
-    if lacks_snapshot && hard.committed >= hard.low() {
+    if lacks_snapshot && hard.committed >= hard.stable_sequence() {
         return batches;
     }
 

@@ -11,8 +11,11 @@ use quorumscope_bft::internal::Accuser;
 
 use super::{BlockId, Config, Effects, HotStuff, Message, QuorumCertificate, Timeout, TimeoutCertificate, Vote};
 
+/// The index of the instance's signature domain in the accuser, which watches no other domain.
+const DOMAIN_INDEX: usize = 0;
+
 /// Creates the evidence detector of `node`. It is off if a rule is disabled, because honest replicas may then conflict.
-pub(super) fn accuser<R: Rules>(config: &Config<R>, node: NodeId) -> Accuser {
+pub(super) fn new_accuser<R: Rules>(config: &Config<R>, node: NodeId) -> Accuser {
     let settings = &config.settings;
     let is_enabled = settings.evidence && config.rules.all_on();
     Accuser::new(is_enabled, node, &[config.domain()], settings.pool.request_bytes, settings.max_view_timeout)
@@ -26,16 +29,18 @@ impl<R: Rules> HotStuff<R> {
             return;
         }
         let is_verified = match message {
-            Message::Vote(vote) => self.wants_vote(vote),
+            Message::Vote(vote) => self.is_vote_useful(vote),
             Message::Certificate(certificate) => certificate.view > self.high_qc.view,
-            Message::TimeoutCertificate(proof) => proof.view >= self.view,
-            Message::Timeout(timeout) if timeout.vote.as_ref().is_some_and(|vote| !self.wants_vote(vote)) => {
+            Message::TimeoutCertificate(tc) => tc.view >= self.view,
+            Message::Timeout(timeout) if timeout.vote.as_ref().is_some_and(|vote| !self.is_vote_useful(vote)) => {
                 let without_vote = Message::Timeout(Box::new(Timeout { vote: None, ..(**timeout).clone() }));
-                return self.accuser.scan(0, |mut take| attestations_in_hotstuff(&without_vote, from, &mut take));
+                return self
+                    .accuser
+                    .scan(DOMAIN_INDEX, |mut visit| attestations_in_hotstuff(&without_vote, from, &mut visit));
             }
             Message::Timeout(_) => true,
             Message::Proposal(proposal) => {
-                self.accuser.record_header(0, proposal.block.hash(), proposal.block.header());
+                self.accuser.record_header(DOMAIN_INDEX, proposal.block.hash(), proposal.block.header());
                 true
             }
             Message::Blocks(_)
@@ -49,13 +54,14 @@ impl<R: Rules> HotStuff<R> {
             | Message::Later { .. }
             | Message::Epoch(_) => false,
         };
+
         if is_verified {
-            self.accuser.scan(0, |mut take| attestations_in_hotstuff(message, from, &mut take));
+            self.accuser.scan(DOMAIN_INDEX, |mut visit| attestations_in_hotstuff(message, from, &mut visit));
         }
     }
 
     /// Broadcasts the evidence that is due, and submits it for ordering.
-    pub(super) fn accuse(&mut self, now: Now, out: &mut Effects) {
+    pub(super) fn submit_due_evidence(&mut self, now: Now, out: &mut Effects) {
         let due = self.accuser.take_due_submissions(now.mono, self.kernel.signer.as_deref(), out);
         for (evidence, request) in due {
             self.broadcast(&Message::Evidence(evidence), None, out);
@@ -64,40 +70,40 @@ impl<R: Rules> HotStuff<R> {
     }
 }
 
-/// Passes each attestation in a verified message to `take`, with its signer. Must not be called for a redundant message
-/// whose signature verification was skipped.
+/// Passes each attestation in a verified message to `visit`, with its signer. Must not be called for a redundant
+/// message whose signature verification was skipped.
 pub(crate) fn attestations_in_hotstuff(
     message: &Message,
     from: NodeId,
-    take: &mut impl FnMut(NodeId, SignedAttestation),
+    visit: &mut impl FnMut(NodeId, SignedAttestation),
 ) {
-    let attestation_of = |vote: &Vote| SignedAttestation {
+    let vote_attestation = |vote: &Vote| SignedAttestation {
         attestation: Attestation::Vote(BlockId { view: vote.view, block: vote.block }),
         signature: vote.signature,
     };
     match message {
         Message::Proposal(proposal) => {
             let block = BlockId { view: proposal.block.view(), block: proposal.block.hash() };
-            take(from, SignedAttestation { attestation: Attestation::Proposal(block), signature: proposal.signature });
-            attestations_in_certificate(proposal.block.justify(), take);
-            if let Some(proof) = &proposal.entered_by {
-                attestations_in_timeouts(proof, take);
+            visit(from, SignedAttestation { attestation: Attestation::Proposal(block), signature: proposal.signature });
+            attestations_in_qc(proposal.block.justify(), visit);
+            if let Some(tc) = &proposal.entered_by {
+                attestations_in_tc(tc, visit);
             }
         }
-        Message::Vote(vote) => take(from, attestation_of(vote)),
-        Message::Certificate(certificate) => attestations_in_certificate(certificate, take),
+        Message::Vote(vote) => visit(from, vote_attestation(vote)),
+        Message::Certificate(certificate) => attestations_in_qc(certificate, visit),
         Message::Timeout(timeout) => {
             let attestation = Attestation::Timeout { view: timeout.view, high: timeout.high.view };
-            take(from, SignedAttestation { attestation, signature: timeout.signature });
-            attestations_in_certificate(&timeout.high, take);
-            if let Some(proof) = &timeout.entered_by {
-                attestations_in_timeouts(proof, take);
+            visit(from, SignedAttestation { attestation, signature: timeout.signature });
+            attestations_in_qc(&timeout.high, visit);
+            if let Some(tc) = &timeout.entered_by {
+                attestations_in_tc(tc, visit);
             }
             if let Some(vote) = &timeout.vote {
-                take(from, attestation_of(vote));
+                visit(from, vote_attestation(vote));
             }
         }
-        Message::TimeoutCertificate(proof) => attestations_in_timeouts(proof, take),
+        Message::TimeoutCertificate(tc) => attestations_in_tc(tc, visit),
         // Fetched blocks are authenticated by hash, so the signatures in them are not verified.
         Message::Blocks(_)
         | Message::Fetch(_)
@@ -112,17 +118,17 @@ pub(crate) fn attestations_in_hotstuff(
     }
 }
 
-fn attestations_in_certificate(certificate: &QuorumCertificate, take: &mut impl FnMut(NodeId, SignedAttestation)) {
-    let QuorumCertificate { view, block, certificate } = certificate;
+fn attestations_in_qc(qc: &QuorumCertificate, visit: &mut impl FnMut(NodeId, SignedAttestation)) {
+    let QuorumCertificate { view, block, certificate } = qc;
     for (voter, signature) in certificate.signatures() {
         let attestation = Attestation::Vote(BlockId { view: *view, block: *block });
-        take(*voter, SignedAttestation { attestation, signature: *signature });
+        visit(*voter, SignedAttestation { attestation, signature: *signature });
     }
 }
 
-fn attestations_in_timeouts(proof: &TimeoutCertificate, take: &mut impl FnMut(NodeId, SignedAttestation)) {
-    for ((voter, signature), high) in proof.certificate.signatures().iter().zip(&proof.highs) {
-        let attestation = Attestation::Timeout { view: proof.view, high: *high };
-        take(*voter, SignedAttestation { attestation, signature: *signature });
+fn attestations_in_tc(tc: &TimeoutCertificate, visit: &mut impl FnMut(NodeId, SignedAttestation)) {
+    for ((voter, signature), high_qc_view) in tc.certificate.signatures().iter().zip(&tc.highs) {
+        let attestation = Attestation::Timeout { view: tc.view, high: *high_qc_view };
+        visit(*voter, SignedAttestation { attestation, signature: *signature });
     }
 }

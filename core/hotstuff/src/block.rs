@@ -93,7 +93,7 @@ impl Block {
 
     /// Returns the number of requests in the block.
     #[must_use]
-    pub fn requests(&self) -> u64 {
+    pub fn request_count(&self) -> u64 {
         self.batch.len() as u64
     }
 }

@@ -5,10 +5,10 @@
 //! parent is in the tree. Each block is either an accepted proposal (one per view) or a fetched certified block. The
 //! last committed block is never dropped.
 //!
-//! Above `max_blocks`, branches that conflict with the highest QC are dropped, and requests wait for a stable checkpoint
-//! (see `checkpoints`). A chain that cannot commit keeps growing, but only by empty blocks (see `proposals`).
-//! It has no hard limit, because only three further blocks can commit it. Each view that fails after its proposal also
-//! leaves one block until the next QC. Beyond a byte limit, these blocks are empty too (see `buffers`).
+//! Above `max_blocks`, branches that conflict with the highest QC are dropped, and requests wait for a stable
+//! checkpoint (see `checkpoints`). A chain that cannot commit keeps growing, but only by empty blocks (see
+//! `proposals`). It has no hard limit, because only three further blocks can commit it. Each view that fails after its
+//! proposal also leaves one block until the next QC. Beyond a byte limit, these blocks are empty too (see `buffers`).
 
 use std::sync::Arc;
 
@@ -25,9 +25,9 @@ pub(super) struct BlockTree {
     root: Root,
     blocks: LiteMap<Hash256, Arc<Block>>,
     /// The highest view whose commit a proposal has announced to all replicas.
-    announced: Term,
-    /// The views above `announced` whose blocks contain requests.
-    unannounced: Vec<Term>,
+    announced_view: Term,
+    /// The views above `announced_view` whose blocks contain requests.
+    unannounced_views: Vec<Term>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -39,23 +39,23 @@ pub(super) struct Root {
 
 impl BlockTree {
     pub(super) fn new(root: Root) -> Self {
-        Self { root, blocks: LiteMap::new(), announced: root.view, unannounced: Vec::new() }
+        Self { root, blocks: LiteMap::new(), announced_view: root.view, unannounced_views: Vec::new() }
     }
 
     /// Records that a proposal has announced all commits up to view `committed`.
     pub(super) fn mark_announced(&mut self, committed: Term) {
-        self.announced = self.announced.max(committed);
-        self.unannounced.retain(|view| *view > committed);
+        self.announced_view = self.announced_view.max(committed);
+        self.unannounced_views.retain(|view| *view > committed);
     }
 
     /// The highest view whose commit a proposal has announced.
-    pub(super) fn announced(&self) -> Term {
-        self.announced
+    pub(super) fn announced_view(&self) -> Term {
+        self.announced_view
     }
 
     /// Whether a block with requests still waits for a proposal to announce its commit.
-    pub(super) fn has_unannounced(&self) -> bool {
-        !self.unannounced.is_empty()
+    pub(super) fn has_unannounced_commit(&self) -> bool {
+        !self.unannounced_views.is_empty()
     }
 
     pub(super) fn root(&self) -> Root {
@@ -81,7 +81,7 @@ impl BlockTree {
     }
 
     /// Whether a block's parent is in the tree, or is the root.
-    pub(super) fn connects(&self, block: &Block) -> bool {
+    pub(super) fn contains_parent_of(&self, block: &Block) -> bool {
         let may_be_child_of_root = self.root.block.is_none() && block.justify().view == self.root.view;
         self.contains(&block.parent()) || may_be_child_of_root
     }
@@ -91,24 +91,24 @@ impl BlockTree {
         if block.justify().view == self.root.view {
             self.set_root_hash(block.parent());
         }
-        if !self.connects(block) {
+        if !self.contains_parent_of(block) {
             return false;
         }
         let is_new = self.blocks.insert(block.hash(), Arc::clone(block)).is_none();
-        if is_new && block.view() > self.announced && !block.batch().is_null() {
-            self.unannounced.push(block.view());
+        if is_new && block.view() > self.announced_view && !block.batch().is_null() {
+            self.unannounced_views.push(block.view());
         }
         is_new
     }
 
-    /// Iterates over the block with hash `from` and its ancestors in the tree, newest first.
-    pub(super) fn chain(&self, from: Hash256) -> impl Iterator<Item = &Arc<Block>> {
-        core::iter::successors(self.blocks.get(&from), |block| self.blocks.get(&block.parent()))
+    /// Iterates over the block with hash `tip` and its ancestors in the tree, newest first.
+    pub(super) fn chain_from(&self, tip: Hash256) -> impl Iterator<Item = &Arc<Block>> {
+        core::iter::successors(self.blocks.get(&tip), |block| self.blocks.get(&block.parent()))
     }
 
     /// Whether `block` is `ancestor` or one of its descendants.
     pub(super) fn extends(&self, block: Hash256, ancestor: Hash256) -> bool {
-        block == ancestor || self.chain(block).any(|block| block.hash() == ancestor || block.parent() == ancestor)
+        block == ancestor || self.chain_from(block).any(|block| block.hash() == ancestor || block.parent() == ancestor)
     }
 
     pub(super) fn iter(&self) -> impl Iterator<Item = &Arc<Block>> {

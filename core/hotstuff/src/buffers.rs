@@ -9,22 +9,23 @@
 use quorumscope_base::crypto::Hash256;
 use quorumscope_base::rules::Rules;
 
-use super::sync::KeepLimits;
+use super::sync::CatchUpLimits;
 use super::{Block, HotStuff};
 
 /// The number of blocks in flight without faults: a three-chain and the next proposal.
 const PIPELINE_BLOCKS: u64 = 4;
 
 impl<R: Rules> HotStuff<R> {
-    /// A replica votes only for empty blocks on a chain with more uncommitted payload bytes, or while it has more
-    /// uncertified bytes. An honest leader stops at half of this.
+    /// The limit on both the uncommitted payload bytes of a chain and the uncertified bytes in the tree. Above either
+    /// limit, a replica votes only for empty blocks. An honest leader stops at half of the limit.
     pub(super) fn max_uncommitted_bytes(&self) -> u64 {
-        self.snapshots.window_bytes() + 2 * PIPELINE_BLOCKS * u64::from(self.config.settings.max_batch_bytes)
+        let pipeline_bytes = PIPELINE_BLOCKS * u64::from(self.config.settings.max_batch_bytes);
+        self.snapshots.window_bytes() + 2 * pipeline_bytes
     }
 
     /// The payload bytes of the uncommitted blocks in the chain that ends with `tip`.
     pub(super) fn uncommitted_bytes(&self, tip: Hash256) -> u64 {
-        let uncommitted = self.tree.chain(tip).take_while(|block| block.view() > self.committed.view);
+        let uncommitted = self.tree.chain_from(tip).take_while(|block| block.view() > self.committed.view);
         uncommitted.map(|block| block.batch().bytes()).sum()
     }
 
@@ -36,7 +37,7 @@ impl<R: Rules> HotStuff<R> {
 
     /// Whether the tree can take a proposed block.
     pub(super) fn has_space_for(&self, block: &Block) -> bool {
-        if self.is_full() {
+        if self.is_tree_full() {
             return false;
         }
         block.batch().is_null() || self.uncertified_bytes() <= self.max_uncommitted_bytes()
@@ -49,7 +50,7 @@ impl<R: Rules> HotStuff<R> {
         self.tree.len() > self.config.settings.max_blocks as usize || bytes > self.max_uncommitted_bytes()
     }
 
-    pub(super) fn keep_limits(&self) -> KeepLimits {
-        KeepLimits { blocks: self.config.settings.max_blocks, bytes: self.snapshots.catch_up_bytes() }
+    pub(super) fn catch_up_limits(&self) -> CatchUpLimits {
+        CatchUpLimits { blocks: self.config.settings.max_blocks, bytes: self.snapshots.catch_up_bytes() }
     }
 }

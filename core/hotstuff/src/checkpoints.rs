@@ -6,10 +6,10 @@
 //!
 //! A checkpoint is also due after `checkpoint_bytes` of payloads (`kernel::schedule`).
 //!
-//! A replica retransmits its latest vote until the checkpoint is stable, and keeps all committed blocks after the stable
-//! checkpoint: the next one may need the vote of a replica that lacks them. `max_blocks` therefore acts like PBFT's
-//! window. Beyond it, leaders propose no requests until a checkpoint is stable. If none is in progress, because most
-//! blocks are empty, they propose ticks to reach one.
+//! A replica retransmits its latest vote until the checkpoint is stable, and keeps all committed blocks after the
+//! stable checkpoint: the next one may need the vote of a replica that lacks them. `max_blocks` therefore acts like
+//! PBFT's window. Beyond it, leaders propose no requests until a checkpoint is stable. If none is in progress, because
+//! most blocks are empty, they propose ticks to reach one.
 //!
 //! Memory bounds: one snapshot in progress, two snapshots that are not yet stable, and peers' votes from the older of
 //! these to [`MAX_CHECKPOINTS_AHEAD`] checkpoints ahead.
@@ -37,12 +37,12 @@ const MAX_PENDING_SNAPSHOTS: usize = 2;
 impl<R: Rules> HotStuff<R> {
     /// The sequence number of the stable checkpoint.
     pub(super) fn stable_sequence(&self) -> Sequence {
-        self.stable.as_ref().map_or(Sequence(0), |stable| stable.checkpoint.sequence)
+        self.stable_proof.as_ref().map_or(Sequence(0), |stable| stable.checkpoint.sequence)
     }
 
     /// The sequence number of the latest checkpoint that is known to be stable, even if this replica lacks its state.
     fn newest_stable_sequence(&self) -> Sequence {
-        self.newest_stable.as_ref().map_or(Sequence(0), |proof| proof.checkpoint.sequence)
+        self.newest_stable_proof.as_ref().map_or(Sequence(0), |proof| proof.checkpoint.sequence)
     }
 
     fn is_checkpoint_in_progress(&self) -> bool {
@@ -56,8 +56,8 @@ impl<R: Rules> HotStuff<R> {
         has_too_many_blocks || self.snapshots.is_window_full()
     }
 
-    /// Whether requests must wait until a checkpoint is stable. They do not on a replica that is behind a stable
-    /// checkpoint, which needs its timeouts to learn the latest QC.
+    /// Whether requests must wait until a checkpoint is stable. A replica that is behind a stable checkpoint does not
+    /// wait, because it needs its view timeouts to learn the latest QC.
     pub(super) fn awaits_checkpoint(&self) -> bool {
         let is_behind = self.newest_stable_sequence() > self.committed.sequence;
         self.is_window_full() && self.is_checkpoint_in_progress() && !is_behind && !self.have_peers_advanced()
@@ -66,10 +66,11 @@ impl<R: Rules> HotStuff<R> {
     /// Whether a certificate has made space in the peers' windows, while this replica still waits for its own snapshot.
     /// They then expect it to propose in its views.
     fn have_peers_advanced(&self) -> bool {
-        let Some(proof) = &self.newest_stable else { return false };
+        let Some(proof) = &self.newest_stable_proof else { return false };
         let Checkpoint { sequence, index, term, .. } = proof.checkpoint;
-        let awaits_machine = !self.snapshots.is_idle() && index <= self.kernel.persist.durable();
-        if sequence <= self.stable_sequence() || !awaits_machine || self.snapshots.is_window_full_after(sequence) {
+        let awaits_state_machine = !self.snapshots.is_idle() && index <= self.kernel.persist.durable();
+        if sequence <= self.stable_sequence() || !awaits_state_machine || self.snapshots.is_window_full_after(sequence)
+        {
             return false;
         }
         let checkpoint_view = self.view_of(term);
@@ -84,16 +85,18 @@ impl<R: Rules> HotStuff<R> {
 
     /// The number of blocks after the stable checkpoint beyond which a replica votes only for empty ones. The margin
     /// over `max_blocks` allows for a leader that sees a checkpoint become stable first.
-    pub(super) fn voting_window(&self) -> usize {
+    pub(super) fn voting_window_blocks(&self) -> usize {
         (self.config.settings.max_blocks as usize).saturating_mul(2)
     }
 
-    /// After a restart, serves the stable checkpoint if it is the `stored` snapshot. Otherwise takes it again while the
-    /// log is applied.
-    pub(super) fn recover_stable(&mut self, stored: Option<&Arc<Snapshot>>) {
-        let Some(checkpoint) = self.stable.as_ref().map(|stable| stable.checkpoint) else { return };
-        match stored.filter(|snapshot| snapshot.meta.index == checkpoint.index).cloned() {
-            Some(snapshot) => self.snapshots.offer_to_peers(CheckpointState { checkpoint, chain: Hash256::ZERO, snapshot }),
+    /// After a restart, serves the stable checkpoint if it matches `stored_snapshot`. Otherwise takes the snapshot
+    /// again while the log is applied.
+    pub(super) fn recover_stable_checkpoint(&mut self, stored_snapshot: Option<&Arc<Snapshot>>) {
+        let Some(checkpoint) = self.stable_proof.as_ref().map(|stable| stable.checkpoint) else { return };
+        match stored_snapshot.filter(|snapshot| snapshot.meta.index == checkpoint.index).cloned() {
+            Some(snapshot) => {
+                self.snapshots.offer_to_peers(CheckpointState { checkpoint, chain: Hash256::ZERO, snapshot })
+            }
             None => {
                 let Checkpoint { sequence, index, .. } = checkpoint;
                 self.due_checkpoints.push_back(Execution { sequence, last: index, hash: Hash256::ZERO });
@@ -103,28 +106,28 @@ impl<R: Rules> HotStuff<R> {
 
     /// Requests a snapshot at the checkpoint that the state machine has just reached, before further entries are
     /// applied. Skips the checkpoint if another snapshot is still in progress.
-    pub(super) fn snapshot_at(&mut self, execution: Execution, out: &mut Effects) {
+    pub(super) fn request_checkpoint_snapshot(&mut self, execution: Execution, out: &mut Effects) {
         if self.snapshots.is_idle() && execution.sequence >= self.stable_sequence() {
-            self.snapshots.request_snapshot(execution, self.is_end(execution.sequence), out);
+            self.snapshots.request_snapshot(execution, self.is_final_sequence(execution.sequence), out);
         }
     }
 
     /// Signs and broadcasts the checkpoint of a finished snapshot.
     pub(super) fn on_snapshot_taken(&mut self, now: Now, taken: TakenSnapshot, out: &mut Effects) {
         let stable_sequence = self.stable_sequence();
-        let end = self.end.as_ref().map(|end| (end.final_block.sequence, &end.members));
-        let Some(taken) = self.snapshots.finish_snapshot(&self.kernel, stable_sequence, end, taken) else { return };
-        let checkpoint = taken.checkpoint;
+        let end = self.instance_end.as_ref().map(|end| (end.final_block.sequence, &end.members));
+        let Some(state) = self.snapshots.finish_snapshot(&self.kernel, stable_sequence, end, taken) else { return };
+        let checkpoint = state.checkpoint;
 
         // After a restart, the snapshot of the stable checkpoint is taken again.
         if checkpoint.sequence == stable_sequence {
-            let stable_checkpoint = self.stable.as_ref().map(|stable| stable.checkpoint);
-            return self.snapshots.keep_local_state(&mut self.kernel, taken, stable_checkpoint, out);
+            let stable_checkpoint = self.stable_proof.as_ref().map(|stable| stable.checkpoint);
+            return self.snapshots.keep_local_state(&mut self.kernel, state, stable_checkpoint, out);
         }
 
         // The final state is not a checkpoint of this instance (see `instance`).
-        if self.is_end(checkpoint.sequence) {
-            self.snapshots.end = Some(taken);
+        if self.is_final_sequence(checkpoint.sequence) {
+            self.snapshots.end = Some(state);
             return;
         }
 
@@ -132,19 +135,19 @@ impl<R: Rules> HotStuff<R> {
             let abandoned = self.snapshots.pending.remove(0);
             self.snapshots.votes.drop_through(abandoned.checkpoint.sequence);
         }
-        self.snapshots.pending.push(taken);
+        self.snapshots.pending.push(state);
 
         if let Some(signer) = &self.kernel.signer {
             let signature = signer.sign(&checkpoint.statement(&self.config.domain()));
             let vote = SignedCheckpoint { checkpoint, signature };
             self.broadcast(&Message::Checkpoint(Box::new(vote)), None, out);
             self.checkpoint_sent_at = now.mono;
-            self.count_checkpoint(self.kernel.id, &vote, out);
+            self.count_checkpoint_vote(self.kernel.id, &vote, out);
         }
 
         // The certificate may have arrived before the snapshot was finished.
-        if let Some(proof) = self.newest_stable.clone() {
-            self.settle_checkpoint(proof, out);
+        if let Some(proof) = self.newest_stable_proof.clone() {
+            self.stabilize_checkpoint(proof, out);
         }
     }
 
@@ -177,11 +180,11 @@ impl<R: Rules> HotStuff<R> {
     }
 
     /// Handles a peer's signed checkpoint.
-    pub(super) fn on_checkpoint(&mut self, from: NodeId, signed: &SignedCheckpoint, out: &mut Effects) {
-        let sequence = signed.checkpoint.sequence;
+    pub(super) fn on_checkpoint_vote(&mut self, from: NodeId, vote: &SignedCheckpoint, out: &mut Effects) {
+        let sequence = vote.checkpoint.sequence;
         if sequence <= self.stable_sequence() {
             // The peer does not know that this checkpoint is stable.
-            if let Some(proof) = self.stable.clone() {
+            if let Some(proof) = self.stable_proof.clone() {
                 out.send(from, Message::Stable(Box::new((*proof).clone())), None);
             }
             return;
@@ -189,55 +192,55 @@ impl<R: Rules> HotStuff<R> {
 
         // The range moves with the commits. Otherwise no vote would count again after a few checkpoints had failed.
         let interval = u64::from(self.config.settings.checkpoint_interval);
-        let latest = self.newest_stable_sequence().max(self.committed.sequence);
-        let is_in_range = sequence.0 <= latest.0 + MAX_CHECKPOINTS_AHEAD * interval;
-        let newer_snapshots = self.snapshots.pending.iter().filter(|taken| taken.checkpoint.sequence > sequence);
+        let latest_sequence = self.newest_stable_sequence().max(self.committed.sequence);
+        let is_in_range = sequence.0 <= latest_sequence.0 + MAX_CHECKPOINTS_AHEAD * interval;
+        let newer_snapshots = self.snapshots.pending.iter().filter(|state| state.checkpoint.sequence > sequence);
         let is_abandoned = newer_snapshots.count() >= MAX_PENDING_SNAPSHOTS;
         // Only a replica that has committed a block knows whether a checkpoint is due by bytes.
         let may_be_due = sequence > self.committed.sequence || self.snapshots.is_checkpoint(sequence);
         if may_be_due && is_in_range && !is_abandoned {
-            self.count_checkpoint(from, signed, out);
+            self.count_checkpoint_vote(from, vote, out);
         }
     }
 
-    fn count_checkpoint(&mut self, from: NodeId, signed: &SignedCheckpoint, out: &mut Effects) {
-        let SignedCheckpoint { checkpoint, signature } = *signed;
+    fn count_checkpoint_vote(&mut self, from: NodeId, vote: &SignedCheckpoint, out: &mut Effects) {
+        let SignedCheckpoint { checkpoint, signature } = *vote;
         if let Some(proof) = self.snapshots.votes.add(from, checkpoint, signature, &self.quorum) {
-            self.learn_stable(proof, out);
+            self.learn_checkpoint_certificate(proof, out);
         }
     }
 
     /// Records a checkpoint certificate.
-    pub(super) fn learn_stable(&mut self, proof: StableCheckpoint, out: &mut Effects) {
+    pub(super) fn learn_checkpoint_certificate(&mut self, proof: StableCheckpoint, out: &mut Effects) {
         let is_newest = proof.checkpoint.sequence > self.newest_stable_sequence();
         let proof = Arc::new(proof);
         if is_newest {
-            self.newest_stable = Some(Arc::clone(&proof));
+            self.newest_stable_proof = Some(Arc::clone(&proof));
         }
         // Under constant load, a slow state machine never has the snapshot for the newest certificate.
         if is_newest || self.is_window_full() {
-            self.settle_checkpoint(proof, out);
+            self.stabilize_checkpoint(proof, out);
         }
     }
 
     /// Prunes the log and the block tree if this replica has the snapshot for `proof`.
-    fn settle_checkpoint(&mut self, proof: Arc<StableCheckpoint>, out: &mut Effects) {
+    fn stabilize_checkpoint(&mut self, proof: Arc<StableCheckpoint>, out: &mut Effects) {
         let Checkpoint { sequence, index, term, log_time, .. } = proof.checkpoint;
-        if self.snapshots.pending.iter().all(|taken| taken.checkpoint.sequence != sequence) {
+        if self.snapshots.pending.iter().all(|state| state.checkpoint.sequence != sequence) {
             return;
         }
-        let Some(local) = self.snapshots.stabilize(sequence) else { return };
-        if local.checkpoint != proof.checkpoint {
+        let Some(local_state) = self.snapshots.stabilize(sequence) else { return };
+        if local_state.checkpoint != proof.checkpoint {
             return out.diverged(index);
         }
         out.note(|| Event::CheckpointStable { index, signers: proof.certificate.voters().collect() }.into());
 
         let view = self.view_of(term);
-        let block = Some(local.chain);
+        let block = Some(local_state.chain);
         self.kernel.persist.invalidate_after(self.kernel.log.last_index());
-        self.snapshots.keep_local_state(&mut self.kernel, local, None, out);
-        self.kernel.persist.stable(&proof);
-        self.stable = Some(proof);
+        self.snapshots.keep_local_state(&mut self.kernel, local_state, None, out);
+        self.kernel.persist.set_stable_checkpoint(&proof);
+        self.stable_proof = Some(proof);
 
         if view > self.root.view {
             self.root = CommitPoint { view, block, sequence, index, log_time: Some(log_time) };

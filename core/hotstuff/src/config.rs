@@ -15,6 +15,12 @@ use quorumscope_bft::internal::{CheckpointSettings, TransferSettings};
 use quorumscope_bft::{Signers, Tolerance, pool};
 use serde::{Deserialize, Serialize};
 
+/// A block with requests may need three empty blocks to commit.
+const BLOCKS_PER_COMMIT: u64 = 4;
+
+/// The margin in `max_blocks` for the blocks in flight.
+const IN_FLIGHT_BLOCKS: u64 = 8;
+
 /// Serializable protocol settings. Must be the same on all replicas.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(default, rename_all = "kebab-case")]
@@ -129,7 +135,7 @@ impl<R> Config<R> {
 
 impl Settings {
     /// Extracts the settings for checkpoints.
-    pub(super) fn for_checkpoints(&self) -> CheckpointSettings {
+    pub(super) fn checkpoint_settings(&self) -> CheckpointSettings {
         CheckpointSettings {
             interval: self.checkpoint_interval,
             interval_bytes: self.checkpoint_bytes,
@@ -148,7 +154,7 @@ impl Settings {
             return Err(ConfigError::ViewTimeout { low: self.view_timeout, high: self.max_view_timeout });
         }
 
-        let positive = [
+        let must_be_positive = [
             ("fetch_retry", self.fetch_retry.0),
             ("max_batch_requests", u64::from(self.max_batch_requests)),
             ("max_batch_bytes", u64::from(self.max_batch_bytes)),
@@ -158,12 +164,11 @@ impl Settings {
             ("chunk_bytes", u64::from(self.chunk_bytes)),
             ("max_snapshot_bytes", u64::from(self.max_snapshot_bytes)),
         ];
-        if let Some((name, _)) = positive.into_iter().find(|(_, value)| *value == 0) {
+        if let Some((name, _)) = must_be_positive.into_iter().find(|(_, value)| *value == 0) {
             return Err(ConfigError::Zero { name });
         }
 
-        // Each block between two checkpoints may need three empty blocks to commit, and a few more are in flight.
-        let min_blocks = 4 * u64::from(self.checkpoint_interval) + 8;
+        let min_blocks = BLOCKS_PER_COMMIT * u64::from(self.checkpoint_interval) + IN_FLIGHT_BLOCKS;
         if u64::from(self.max_blocks) < min_blocks {
             return Err(ConfigError::Blocks { blocks: self.max_blocks, interval: self.checkpoint_interval });
         }

@@ -71,7 +71,7 @@ impl<R: Rules> Instance for HotStuff<R> {
     }
 
     fn ended(&self) -> Option<(Sequence, &Membership)> {
-        self.end.as_ref().map(|end| (end.final_block.sequence, &end.members))
+        self.instance_end.as_ref().map(|end| (end.final_block.sequence, &end.members))
     }
 
     fn final_state(&self) -> Option<(Checkpoint, Arc<Snapshot>)> {

@@ -42,7 +42,7 @@ impl CommitPoint {
     /// Returns the genesis block of an instance that starts from `root`. The hash covers the state and the instance, so
     /// a block can never extend a block of another instance.
     #[must_use]
-    pub fn before(root: &Checkpoint, domain: &Domain) -> Self {
+    pub fn genesis_from(root: &Checkpoint, domain: &Domain) -> Self {
         let Checkpoint { sequence, index, log_time, .. } = *root;
         let block = Hash256::of(root.statement(domain).bytes());
         Self { view: Term(0), block: Some(block), sequence, index, log_time: Some(log_time) }
@@ -50,16 +50,16 @@ impl CommitPoint {
 
     /// Returns the commit point after committing `block`, which must be the next block in the chain.
     #[must_use]
-    pub fn with(self, block: &Block) -> Self {
+    pub fn after_committing(self, block: &Block) -> Self {
         let batch = block.batch();
         // An empty block takes neither a log entry nor a sequence number. A tick has no requests, but takes one entry.
-        let entries = if batch.is_null() { 0 } else { block.requests().max(1) };
+        let entry_count = if batch.is_null() { 0 } else { block.request_count().max(1) };
         let sequence = if batch.is_null() { self.sequence } else { Sequence(self.sequence.0 + 1) };
         Self {
             view: block.view(),
             block: Some(block.hash()),
             sequence,
-            index: LogIndex(self.index.0 + entries),
+            index: LogIndex(self.index.0 + entry_count),
             log_time: batch.log_time().or(self.log_time),
         }
     }

@@ -21,14 +21,14 @@ use super::{Block, BlockTree, CommitPoint, Effects, Event, HotStuff, IgnoreReaso
 impl<R: Rules> HotStuff<R> {
     /// Handles a checkpoint certificate, which a peer sends in response to a request for pruned blocks or to a stale
     /// checkpoint vote.
-    pub(super) fn on_stable(&mut self, from: NodeId, proof: StableCheckpoint, out: &mut Effects) {
+    pub(super) fn on_checkpoint_certificate(&mut self, from: NodeId, proof: StableCheckpoint, out: &mut Effects) {
         if !proof.is_proven_after(self.config.root.as_deref(), &self.quorum) {
             return Self::ignore(from, IgnoreReason::Malformed, out);
         }
-        self.learn_stable(proof.clone(), out);
+        self.learn_checkpoint_certificate(proof.clone(), out);
         let is_ahead = proof.checkpoint.sequence > self.committed.sequence;
         let is_requested = self.snapshots.fetch_target_sequence().is_some() || self.sync.has_requested(from);
-        if is_ahead && is_requested && self.sync.installing.is_none() {
+        if is_ahead && is_requested && self.sync.pending_install.is_none() {
             self.begin_transfer(from, Arc::new(proof), out);
         }
     }
@@ -50,7 +50,7 @@ impl<R: Rules> HotStuff<R> {
         }
         self.snapshots.poll_transfer(now, &self.kernel, Message::FetchChunk, out);
         if let Some((state, proof)) = self.snapshots.arrived.take() {
-            self.install(&proof, state, out);
+            self.install_snapshot(&proof, state, out);
         }
     }
 
@@ -58,7 +58,7 @@ impl<R: Rules> HotStuff<R> {
     pub(super) fn on_fetch_chunk(&mut self, now: Now, from: NodeId, fetch: &FetchChunk, out: &mut Effects) {
         let Some(chunk) = self.snapshots.serve_chunk(now, from, fetch, &mut self.kernel.budget) else { return };
         if chunk.data.is_empty()
-            && let Some(stable) = &self.stable
+            && let Some(stable) = &self.stable_proof
         {
             out.send(from, Message::Stable(Box::new((**stable).clone())), None);
         }
@@ -75,7 +75,7 @@ impl<R: Rules> HotStuff<R> {
 
     /// Replaces the log with a verified snapshot. The state machine is restored only after the snapshot is durable, so
     /// that a restart in between finds either the old log and state or the new ones.
-    fn install(&mut self, proof: &Arc<StableCheckpoint>, state: CheckpointState, out: &mut Effects) {
+    fn install_snapshot(&mut self, proof: &Arc<StableCheckpoint>, state: CheckpointState, out: &mut Effects) {
         let base = state.snapshot.meta.base();
         let index = base.index;
         let sequence = proof.checkpoint.sequence;
@@ -86,7 +86,7 @@ impl<R: Rules> HotStuff<R> {
         }
         self.kernel.log = Log::with_base(base, &[]);
         self.awaits_initial_state = false;
-        if !self.config.is_root(proof) {
+        if !self.config.is_initial_checkpoint(proof) {
             let view = self.view_of(base.term);
             self.committed = CommitPoint { view, block: None, sequence, index, log_time };
             self.root = self.committed;
@@ -97,39 +97,39 @@ impl<R: Rules> HotStuff<R> {
         self.due_checkpoints.clear();
 
         // Reset the snapshot state, keeping only the votes for later checkpoints.
-        let empty_snapshots = Snapshots::new(self.config.settings.for_checkpoints(), None);
+        let empty_snapshots = Snapshots::new(self.config.settings.checkpoint_settings(), None);
         let old_snapshots = std::mem::replace(&mut self.snapshots, empty_snapshots);
         self.snapshots.votes = old_snapshots.votes;
         self.snapshots.stabilize(sequence);
 
         let write_id = self.snapshots.store(&mut self.kernel, state);
-        self.kernel.persist.stable(proof);
-        self.stable = Some(Arc::clone(proof));
-        self.newest_stable = Some(Arc::clone(proof));
-        self.sync.installing = Some((write_id, index));
+        self.kernel.persist.set_stable_checkpoint(proof);
+        self.stable_proof = Some(Arc::clone(proof));
+        self.newest_stable_proof = Some(Arc::clone(proof));
+        self.sync.pending_install = Some((write_id, index));
         self.reset_backoff();
         out.note(|| Event::StateInstalled { index }.into());
-        self.commit_certified(out);
+        self.commit_certified_blocks(out);
     }
 
     /// Keeps a proposed block while this replica catches up. Its peers prune the blocks after a fetched checkpoint as
     /// soon as the next one is stable, and a busy link cannot carry each new block twice.
     pub(super) fn keep_for_catch_up(&mut self, block: &Arc<Block>) {
-        let is_transferring = self.snapshots.fetch_target_sequence().is_some() || self.sync.installing.is_some();
+        let is_transferring = self.snapshots.fetch_target_sequence().is_some() || self.sync.pending_install.is_some();
         let is_behind = is_transferring || self.sync.is_fetching();
-        let kept = &mut self.sync.kept;
-        if !is_behind && (kept.is_empty() || self.tree.connects(block)) {
-            return kept.clear();
+        let kept_blocks = &mut self.sync.kept_blocks;
+        if !is_behind && (kept_blocks.is_empty() || self.tree.contains_parent_of(block)) {
+            return kept_blocks.clear();
         }
-        self.sync.keep(block, self.keep_limits());
+        self.sync.keep_block(block, self.catch_up_limits());
     }
 
     /// Restores the state from a fetched snapshot once it is durable, then fetches the later blocks.
     pub(super) fn restore_if_durable(&mut self, now: Now, out: &mut Effects) {
-        if let Some((write_id, index)) = self.sync.installing
+        if let Some((write_id, index)) = self.sync.pending_install
             && self.kernel.persist.is_durable(write_id)
         {
-            self.sync.installing = None;
+            self.sync.pending_install = None;
             self.kernel.apply_requested = index;
             out.restore(index);
             self.resume_fetch(now, out);

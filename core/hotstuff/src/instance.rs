@@ -39,20 +39,20 @@ pub(super) struct InstanceEnd {
     /// When the final QC is next broadcast.
     broadcast_at: MonoTime,
     /// The number of broadcasts so far, which determines the backoff.
-    broadcasts: u32,
+    broadcast_count: u32,
 }
 
 impl<R> Config<R> {
     /// The commit point of the instance's genesis block.
     pub(super) fn genesis_point(&self) -> CommitPoint {
         match &self.root {
-            Some(root) => CommitPoint::before(&root.stable.checkpoint, &self.domain()),
+            Some(root) => CommitPoint::genesis_from(&root.stable.checkpoint, &self.domain()),
             None => CommitPoint::default(),
         }
     }
 
     /// Whether this checkpoint is the instance's initial state.
-    pub(super) fn is_root(&self, proof: &StableCheckpoint) -> bool {
+    pub(super) fn is_initial_checkpoint(&self, proof: &StableCheckpoint) -> bool {
         self.root.as_ref().is_some_and(|root| *root.stable == *proof)
     }
 }
@@ -69,15 +69,22 @@ impl<R: Rules> HotStuff<R> {
     }
 
     /// The membership of the next instance, if `block` contains a valid membership change.
-    pub(super) fn membership_after(&self, block: &Block, on_invalid: impl FnMut(InvalidChange)) -> Option<Membership> {
-        self.kernel.next_epoch_members(block.batch(), !self.on(Rule::EpochChangeByOperatorOnly), on_invalid)
+    pub(super) fn next_instance_members(
+        &self,
+        block: &Block,
+        on_invalid: impl FnMut(InvalidChange),
+    ) -> Option<Membership> {
+        let accepts_any_client = !self.on(Rule::EpochChangeByOperatorOnly);
+        self.kernel.next_epoch_members(block.batch(), accepts_any_client, on_invalid)
     }
 
     /// Checks whether an executed block ends the instance, and emits the corresponding events.
-    pub(super) fn execute_changes(&mut self, block: &Block, out: &mut Effects) {
-        let had_ended = self.end.is_some();
-        self.check_end(self.committed, block, |reason| out.note(|| epoch::Event::ChangeVoid { reason }.into()));
-        if !had_ended && let Some(end) = &self.end {
+    pub(super) fn execute_membership_change(&mut self, block: &Block, out: &mut Effects) {
+        let had_ended = self.instance_end.is_some();
+        self.record_end_if_final(self.committed, block, |reason| {
+            out.note(|| epoch::Event::ChangeVoid { reason }.into())
+        });
+        if !had_ended && let Some(end) = &self.instance_end {
             let epoch = self.config.configuration;
             let sequence = end.final_block.sequence;
             out.note(|| epoch::Event::Ended { epoch, sequence, voters: end.members.voters.clone() }.into());
@@ -85,53 +92,59 @@ impl<R: Rules> HotStuff<R> {
     }
 
     /// Records the end of the instance if this committed block contains a valid membership change.
-    pub(super) fn check_end(&mut self, point: CommitPoint, block: &Block, on_invalid: impl FnMut(InvalidChange)) {
-        if self.end.is_none()
-            && let Some(members) = self.membership_after(block, on_invalid)
+    pub(super) fn record_end_if_final(
+        &mut self,
+        point: CommitPoint,
+        block: &Block,
+        on_invalid: impl FnMut(InvalidChange),
+    ) {
+        if self.instance_end.is_none()
+            && let Some(members) = self.next_instance_members(block, on_invalid)
         {
-            self.end = Some(InstanceEnd { final_block: point, members, broadcast_at: self.started_at, broadcasts: 0 });
+            self.instance_end =
+                Some(InstanceEnd { final_block: point, members, broadcast_at: self.started_at, broadcast_count: 0 });
             self.sync.cancel_fetches();
         }
     }
 
     /// Whether `sequence` is the instance's final block.
-    pub(super) fn is_end(&self, sequence: Sequence) -> bool {
-        self.end.as_ref().is_some_and(|end| end.final_block.sequence == sequence)
+    pub(super) fn is_final_sequence(&self, sequence: Sequence) -> bool {
+        self.instance_end.as_ref().is_some_and(|end| end.final_block.sequence == sequence)
     }
 
     /// Whether the instance has ended and executes no further blocks.
     pub(super) fn has_ended(&self) -> bool {
-        self.end.is_some() && self.on(Rule::EpochEndsAtChange)
+        self.instance_end.is_some() && self.on(Rule::EpochEndsAtChange)
     }
 
     /// When the final QC is next broadcast.
-    pub(super) fn end_deadline(&self) -> Option<MonoTime> {
+    pub(super) fn final_qc_deadline(&self) -> Option<MonoTime> {
         if !self.has_ended() {
             return None;
         }
-        self.end.as_ref().map(|end| end.broadcast_at)
+        self.instance_end.as_ref().map(|end| end.broadcast_at)
     }
 
     /// Broadcasts the final QC if the backoff has elapsed.
-    pub(super) fn broadcast_end(&mut self, now: Now, out: &mut Effects) {
+    pub(super) fn broadcast_final_qc_if_due(&mut self, now: Now, out: &mut Effects) {
         if !self.has_ended() {
             return;
         }
-        let Some(end) = &mut self.end else { return };
+        let Some(end) = &mut self.instance_end else { return };
         if now.mono < end.broadcast_at {
             return;
         }
 
         let settings = &self.config.settings;
-        let pause = settings.view_timeout.0.saturating_mul(1 << end.broadcasts.min(MAX_DOUBLINGS));
-        end.broadcast_at = now.mono + TimeDelta(pause.min(settings.max_view_timeout.0));
-        end.broadcasts = end.broadcasts.saturating_add(1);
+        let backoff_us = settings.view_timeout.0.saturating_mul(1 << end.broadcast_count.min(MAX_DOUBLINGS));
+        end.broadcast_at = now.mono + TimeDelta(backoff_us.min(settings.max_view_timeout.0));
+        end.broadcast_count = end.broadcast_count.saturating_add(1);
         self.broadcast(&Message::Certificate(Arc::clone(&self.high_qc)), None, out);
     }
 
     /// Ignores a message that arrives after the instance has ended. Sends the final QC to a peer that still proposes,
     /// votes or times out.
-    pub(super) fn reply_with_end(&mut self, now: Now, to: NodeId, message: &Message, out: &mut Effects) {
+    pub(super) fn reply_with_final_qc(&mut self, now: Now, to: NodeId, message: &Message, out: &mut Effects) {
         let is_peer_active = matches!(message, Message::Proposal(_) | Message::Vote(_) | Message::Timeout(_));
         if is_peer_active && self.admit_response(now, to) {
             out.send(to, Message::Certificate(Arc::clone(&self.high_qc)), None);
@@ -142,18 +155,18 @@ impl<R: Rules> HotStuff<R> {
     /// Whether the replica lacks the instance's initial state, and can request it.
     pub(super) fn needs_initial_state(&self) -> bool {
         let is_idle = self.snapshots.fetch_target_sequence().is_none()
-            && self.sync.installing.is_none()
+            && self.sync.pending_install.is_none()
             && !self.sync.is_initial_state_too_large;
         self.awaits_initial_state && self.quorum.is_voter(self.kernel.id) && is_idle
     }
 
     /// Whether this replica lacks the initial state and `node` has signed it.
     pub(super) fn can_supply_initial_state(&self, node: NodeId) -> bool {
-        self.awaits_initial_state && self.sources().contains(&node)
+        self.awaits_initial_state && self.initial_state_sources().contains(&node)
     }
 
     /// The signers of the instance's initial state.
-    fn sources(&self) -> &[NodeId] {
+    fn initial_state_sources(&self) -> &[NodeId] {
         self.config.root.as_ref().map_or(&[], |root| &root.sources)
     }
 
@@ -172,11 +185,11 @@ impl<R: Rules> HotStuff<R> {
     }
 
     /// Commits the blocks that were certified while the replica waited for the state.
-    pub(super) fn commit_certified(&mut self, out: &mut Effects) {
-        let chain: Vec<_> = self.tree.chain(self.high_qc.block).cloned().collect();
+    pub(super) fn commit_certified_blocks(&mut self, out: &mut Effects) {
+        let chain: Vec<_> = self.tree.chain_from(self.high_qc.block).cloned().collect();
         let old_commit_view = self.committed.view;
-        for third in &chain {
-            self.try_commit(third, out);
+        for certified in &chain {
+            self.try_commit(certified, out);
             // The newest block that commits also commits all older ones.
             if self.committed.view != old_commit_view {
                 break;

@@ -9,7 +9,8 @@
 //!
 //! * A leader is *silent* if its last view ended with a TC, and nothing has arrived from it since that view began. Any
 //!   message ends this, and a running replica sends a vote or a timeout to every other in each rotation.
-//! * A leader is *slow* if several rounds of [probes](quorumscope_bft::probe) in a row say so. Probing starts only after
+//! * A leader is *slow* if several rounds of [probes](quorumscope_bft::probe) in a row say so. Probing starts only
+//! after
 //!   some views have taken much longer than usual, so a healthy cluster keeps linear message complexity.
 //!
 //! Large blocks also delay replies and views. A reply that follows a large block does not count against its sender. If
@@ -34,22 +35,29 @@ const AVERAGE_DIVISOR: u64 = 8;
 /// An outlier raises the moving average by one part in this many.
 const OUTLIER_DIVISOR: u64 = 16;
 
+/// A peer whose replies to probes are slow.
+#[derive(Clone, Copy, Debug)]
+struct SlowPeer {
+    peer: NodeId,
+    consecutive_rounds: u32,
+}
+
 /// A replica's observations of the other leaders. Each list has at most one element per voter.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Leaders {
+pub(super) struct LeaderHealth {
     /// The leaders whose last view failed, and that have sent nothing since.
-    silent: Vec<NodeId>,
+    silent_leaders: Vec<NodeId>,
     /// Whether a message has arrived from the leader of the current view since that view began.
     has_heard_leader: bool,
-    /// The peers that were slow in the last round of probes, each with its number of consecutive slow rounds.
-    slow: Vec<(NodeId, u32)>,
+    /// The peers that were slow in the last round of probes.
+    slow_peers: Vec<SlowPeer>,
     /// The moving average of the view durations, in microseconds.
     average_view_us: Option<u64>,
     /// The number of unusually long views since the last round of probes began.
-    outliers: u32,
+    outlier_views: u32,
     pub(super) prober: Prober,
     /// The peers that have sent a large block ahead of their reply in this round.
-    busy: Vec<NodeId>,
+    busy_peers: Vec<NodeId>,
     /// The size of the largest current proposal that arrived in this view, in bytes.
     block_bytes: u64,
     /// Whether the view timer has expired since the last padded round began.
@@ -58,7 +66,13 @@ pub(super) struct Leaders {
     padded_round: Option<ProbeRound>,
 }
 
-impl Leaders {
+impl LeaderHealth {
+    /// The number of consecutive rounds in which `peer` was slow, up to the last finished one.
+    fn slow_rounds_of(&self, peer: NodeId) -> u32 {
+        let record = self.slow_peers.iter().find(|record| record.peer == peer);
+        record.map_or(0, |record| record.consecutive_rounds)
+    }
+
     /// Records a proposal from `leader`, which arrived in `view`.
     pub(super) fn on_proposal(&mut self, leader: NodeId, block: &Block, view: Term) {
         let bytes = block.batch().wire_bytes();
@@ -66,8 +80,8 @@ impl Leaders {
             return;
         }
         self.block_bytes = self.block_bytes.max(bytes);
-        if self.prober.awaits(leader) && !self.busy.contains(&leader) {
-            self.busy.push(leader);
+        if self.prober.awaits(leader) && !self.busy_peers.contains(&leader) {
+            self.busy_peers.push(leader);
         }
     }
 
@@ -84,102 +98,108 @@ impl Leaders {
     /// Counts a view as an outlier if it took over twice as long as usual, and the difference is not negligible. An
     /// outlier raises the average only a little, so a slow leader stands out, but a slower network becomes usual.
     fn record_view(&mut self, duration: TimeDelta, negligible: TimeDelta) {
-        let average = self.average_view_us.get_or_insert(duration.max(negligible).0);
-        let excess = duration.0.saturating_sub(*average);
-        if excess > *average && excess > negligible.0 {
-            self.outliers = self.outliers.saturating_add(1);
-            *average += average.div_ceil(OUTLIER_DIVISOR);
+        let average_us = self.average_view_us.get_or_insert(duration.max(negligible).0);
+        let excess_us = duration.0.saturating_sub(*average_us);
+        if excess_us > *average_us && excess_us > negligible.0 {
+            self.outlier_views = self.outlier_views.saturating_add(1);
+            *average_us += average_us.div_ceil(OUTLIER_DIVISOR);
         } else {
-            *average = *average - *average / AVERAGE_DIVISOR + duration.0 / AVERAGE_DIVISOR;
+            *average_us = *average_us - *average_us / AVERAGE_DIVISOR + duration.0 / AVERAGE_DIVISOR;
         }
     }
 }
 
 impl<R: Rules> HotStuff<R> {
-    fn skips_leaders(&self) -> bool {
+    fn is_leader_skipping_on(&self) -> bool {
         self.on(Rule::HotStuffSkipFaultyLeader) && self.on(Rule::HotStuffTimeoutCertificates)
     }
 
     /// Whether this replica gives up `view` without waiting for a proposal.
-    pub(super) fn skips(&self, view: Term) -> bool {
-        if !self.skips_leaders() {
+    pub(super) fn should_skip_view(&self, view: Term) -> bool {
+        if !self.is_leader_skipping_on() {
             return false;
         }
-        let Some(leader) = self.leader(view) else { return false };
+        let Some(leader) = self.leader_of(view) else { return false };
         // A commit needs three consecutive views. If other leaders fail too, the slow ones may be needed for that.
-        let can_spare = self.pacemaker.failures < self.quorum.max_faulty();
-        let is_slow = self.leaders.slow.iter().any(|(peer, rounds)| *peer == leader && *rounds >= SLOW_ROUNDS);
-        self.leaders.silent.contains(&leader) || (is_slow && can_spare)
+        let can_spare_slow_leader = self.pacemaker.failed_views < self.quorum.max_faulty();
+        let is_slow = self.leader_health.slow_rounds_of(leader) >= SLOW_ROUNDS;
+        self.leader_health.silent_leaders.contains(&leader) || (is_slow && can_spare_slow_leader)
     }
 
     /// Records that a message has arrived from `peer`.
-    pub(super) fn heard_from(&mut self, peer: NodeId) {
-        self.leaders.silent.retain(|silent| *silent != peer);
-        if self.leader(self.view) == Some(peer) {
-            self.leaders.has_heard_leader = true;
+    pub(super) fn record_message_from(&mut self, peer: NodeId) {
+        self.leader_health.silent_leaders.retain(|leader| *leader != peer);
+        if self.leader_of(self.view) == Some(peer) {
+            self.leader_health.has_heard_leader = true;
         }
     }
 
     /// Records that a TC has ended the current view.
-    pub(super) fn note_failed_view(&mut self) {
-        let Some(leader) = self.leader(self.view) else { return };
-        let is_silent = leader != self.kernel.id && !self.leaders.has_heard_leader;
-        if is_silent && !self.leaders.silent.contains(&leader) {
-            self.leaders.silent.push(leader);
+    pub(super) fn record_failed_view(&mut self) {
+        let Some(leader) = self.leader_of(self.view) else { return };
+        let is_silent = leader != self.kernel.id && !self.leader_health.has_heard_leader;
+        if is_silent && !self.leader_health.silent_leaders.contains(&leader) {
+            self.leader_health.silent_leaders.push(leader);
         }
     }
 
     /// Records the end of the current view, and probes the peers if that is due. `duration` is `None` if the view's
     /// timer was not running.
     pub(super) fn monitor_leaders(&mut self, now: Now, duration: Option<TimeDelta>, out: &mut Effects) {
-        self.leaders.has_heard_leader = false;
-        let block_bytes = std::mem::take(&mut self.leaders.block_bytes);
+        self.leader_health.has_heard_leader = false;
+        let block_bytes = std::mem::take(&mut self.leader_health.block_bytes);
         if !self.quorum.is_voter(self.kernel.id) {
             return;
         }
         let timeout = self.config.settings.view_timeout;
         if let Some(duration) = duration {
-            self.leaders.record_view(duration, max_negligible_delay(timeout));
+            self.leader_health.record_view(duration, max_negligible_delay(timeout));
         }
 
-        if let Some(round) = self.leaders.prober.finish(now, self.pacemaker.timeout.current(), timeout) {
-            let counts = self.peers().map(|peer| (peer, self.slow_rounds(now, peer, &round)));
-            self.leaders.slow = counts.filter(|(_, rounds)| *rounds > 0).collect();
-            self.leaders.busy.clear();
+        if let Some(round) = self.leader_health.prober.finish(now, self.pacemaker.timeout.current(), timeout) {
+            let mut slow_peers = Vec::new();
+            for peer in self.peers() {
+                let consecutive_rounds = self.slow_rounds_including(now, peer, &round);
+                if consecutive_rounds > 0 {
+                    slow_peers.push(SlowPeer { peer, consecutive_rounds });
+                }
+            }
+            self.leader_health.slow_peers = slow_peers;
+            self.leader_health.busy_peers.clear();
             if round.is_padded() {
-                self.leaders.padded_round = Some(round);
+                self.leader_health.padded_round = Some(round);
             }
         }
 
-        let needs_padding = self.leaders.has_expired && block_bytes > 0 && self.on(Rule::HotStuffKeepTimeout);
-        let suspects_leader = self.leaders.outliers >= OUTLIERS_PER_PROBE || !self.leaders.slow.is_empty();
-        let needs_probe = needs_padding || (suspects_leader && self.skips_leaders());
-        if needs_probe && self.leaders.prober.is_idle() {
-            self.leaders.outliers = 0;
+        let needs_padding = self.leader_health.has_expired && block_bytes > 0 && self.on(Rule::HotStuffKeepTimeout);
+        let suspects_leader =
+            self.leader_health.outlier_views >= OUTLIERS_PER_PROBE || !self.leader_health.slow_peers.is_empty();
+        let needs_probe = needs_padding || (suspects_leader && self.is_leader_skipping_on());
+        if needs_probe && self.leader_health.prober.is_idle() {
+            self.leader_health.outlier_views = 0;
             if needs_padding {
-                self.leaders.has_expired = false;
+                self.leader_health.has_expired = false;
             }
             let padding_bytes = if needs_padding { block_bytes } else { 0 };
-            let probe = self.leaders.prober.start(now, padding_bytes);
+            let probe = self.leader_health.prober.start(now, padding_bytes);
             self.broadcast(&Message::Probe(probe), None, out);
         }
     }
 
     /// The number of consecutive rounds in which `peer` was slow, up to `round`.
-    fn slow_rounds(&self, now: Now, peer: NodeId, round: &ProbeRound) -> u32 {
+    fn slow_rounds_including(&self, now: Now, peer: NodeId, round: &ProbeRound) -> u32 {
         let timeout = self.config.settings.view_timeout;
         if !round.is_slow(round.round_trip(peer, now), 0, timeout) {
             return 0;
         }
-        let record = self.leaders.slow.iter().find(|(slow_peer, _)| *slow_peer == peer);
-        let earlier_rounds = record.map_or(0, |(_, rounds)| *rounds);
-        let is_excused = self.leaders.busy.contains(&peer) && !round.has_slow_disk(peer, timeout);
+        let earlier_rounds = self.leader_health.slow_rounds_of(peer);
+        let is_excused = self.leader_health.busy_peers.contains(&peer) && !round.has_slow_disk(peer, timeout);
         let rounds = if is_excused { earlier_rounds } else { earlier_rounds + 1 };
         rounds.min(SLOW_ROUNDS)
     }
 
     pub(super) fn on_probe(&mut self, now: Now, from: NodeId, probe: Probe, out: &mut Effects) {
         let replica = (&mut self.kernel, &self.quorum, self.config.settings.view_timeout);
-        self.leaders.prober.on_probe(now, (from, probe), replica, out);
+        self.leader_health.prober.on_probe(now, (from, probe), replica, out);
     }
 }

@@ -23,8 +23,8 @@
 //!   committed, so an idle cluster sends no messages.
 //! * A replica persists its voting state (`VotingState`) before it sends a vote, proposal or timeout.
 //!
-//! Two rules extend the papers: a replica keeps a timeout that worked (`pacemaker`), and does not wait for a leader that
-//! is silent or slow (`leaders`).
+//! Two rules extend the papers: a replica keeps a timeout that worked (`pacemaker`), and does not wait for a leader
+//! that is silent or slow (`leaders`).
 //!
 //! The voter set changes only between instances ([`epoch`](quorumscope_bft::epoch)). Read `message` and `block` next,
 //! then `safety`, `proposals`, `votes`, `pacemaker` and `commit`; then `sync`, `instance` and `accuse`.
@@ -113,23 +113,24 @@ pub struct HotStuff<R: Rules = AllOn> {
     /// The highest known QC, even if its block is missing.
     newest_qc: Arc<QuorumCertificate>,
     /// The TC that ended the latest failed view.
-    entered_by: Option<Arc<TimeoutCertificate>>,
+    last_tc: Option<Arc<TimeoutCertificate>>,
     tree: BlockTree,
     /// The latest vote from each voter.
     votes: LiteMap<NodeId, Vote>,
     pacemaker: Pacemaker,
-    leaders: leaders::Leaders,
+    leader_health: leaders::LeaderHealth,
     sync: SyncState,
     /// Whether the instance's initial state is still missing. Execution is suspended until the state has been fetched.
     awaits_initial_state: bool,
-    end: Option<InstanceEnd>,
+    /// Set once the instance's final block is committed.
+    instance_end: Option<InstanceEnd>,
     snapshots: Snapshots,
     /// Committed blocks that need a snapshot once they are applied.
     due_checkpoints: VecDeque<Execution>,
     /// The certificate of the latest stable checkpoint whose state this replica has.
-    stable: Option<Arc<StableCheckpoint>>,
+    stable_proof: Option<Arc<StableCheckpoint>>,
     /// The latest known checkpoint certificate.
-    newest_stable: Option<Arc<StableCheckpoint>>,
+    newest_stable_proof: Option<Arc<StableCheckpoint>>,
     /// The view of the QC that was last written to storage.
     written_qc_view: Term,
     /// The view of the TC that was last written to storage.
@@ -137,7 +138,7 @@ pub struct HotStuff<R: Rules = AllOn> {
     /// This replica's own votes and timeouts. Each is counted once its write is durable.
     own_messages: VecDeque<(WriteId, OwnMessage)>,
     /// Whether the stored state is missing or incomplete. Such a replica ignores all input.
-    store_lost: bool,
+    is_store_lost: bool,
     started_at: MonoTime,
     /// When this replica last broadcast a checkpoint vote.
     checkpoint_sent_at: MonoTime,
@@ -159,15 +160,17 @@ impl<R: Rules> Protocol for HotStuff<R> {
     type Config = Config<R>;
 
     fn recover(config: &Config<R>, node: NodeId, image: &DiskImage<HardState>, _seed: u64, now: Now) -> Self {
-        let HardState { promises: mut voting, mut committed, mut root, high, entered_by, .. } = image.hard.clone();
-        let snapshot = image.snapshot.as_ref().map(|snapshot| &snapshot.meta);
-        let snapshot_base = snapshot.map_or(LogBase::NONE, |meta| meta.base());
-        let members = match (&config.root, snapshot, image.initial_members()) {
+        let HardState { promises: mut voting, mut committed, mut root, high, entered_by: last_tc, .. } =
+            image.hard.clone();
+        let snapshot_meta = image.snapshot.as_ref().map(|snapshot| &snapshot.meta);
+        let snapshot_base = snapshot_meta.map_or(LogBase::NONE, |meta| meta.base());
+        let members = match (&config.root, snapshot_meta, image.initial_members()) {
             (Some(_), ..) | (None, None, None) => Membership::from_voters(config.voters.clone()),
             (None, Some(meta), _) => meta.membership.clone(),
             (None, None, Some(members)) => members.clone(),
         };
-        let quorum = ByzantineQuorum::new(&members.voters, !config.rules.on(Rule::HotStuffQuorum));
+        let is_quorum_weakened = !config.rules.on(Rule::HotStuffQuorum);
+        let quorum = ByzantineQuorum::new(&members.voters, is_quorum_weakened);
         let signer = if quorum.is_voter(node) { config.signers.signer(node) } else { None };
 
         // On the first start, the genesis block is both committed and locked.
@@ -190,7 +193,7 @@ impl<R: Rules> Protocol for HotStuff<R> {
         }
 
         let high_qc = high.unwrap_or_else(|| Arc::new(QuorumCertificate::for_genesis(genesis_hash)));
-        let tc_view = entered_by.as_ref().map_or(Term(0), |proof| proof.view);
+        let tc_view = last_tc.as_ref().map_or(Term(0), |tc| tc.view);
         let view = high_qc.view.max(tc_view).next();
 
         let initial_checkpoint = config.root.as_ref().map(|root| &root.stable);
@@ -208,37 +211,37 @@ impl<R: Rules> Protocol for HotStuff<R> {
             root,
             newest_qc: Arc::clone(&high_qc),
             high_qc,
-            entered_by,
+            last_tc,
             tree,
             votes: LiteMap::new(),
             pacemaker: Pacemaker::new(&config.settings),
-            leaders: leaders::Leaders::default(),
+            leader_health: leaders::LeaderHealth::default(),
             sync: SyncState::default(),
             awaits_initial_state,
-            end: None,
-            snapshots: Snapshots::new(config.settings.for_checkpoints(), image.snapshot.as_deref()),
+            instance_end: None,
+            snapshots: Snapshots::new(config.settings.checkpoint_settings(), image.snapshot.as_deref()),
             due_checkpoints: VecDeque::new(),
-            stable: if awaits_initial_state { None } else { stable.clone() },
-            newest_stable: stable,
+            stable_proof: if awaits_initial_state { None } else { stable.clone() },
+            newest_stable_proof: stable,
             written_qc_view: Term(0),
             written_tc_view: Term(0),
             own_messages: VecDeque::new(),
-            store_lost: image.format.is_none() || is_snapshot_missing,
+            is_store_lost: image.format.is_none() || is_snapshot_missing,
             started_at: now.mono,
             checkpoint_sent_at: now.mono,
-            accuser: accuse::accuser(config, node),
+            accuser: accuse::new_accuser(config, node),
             config: Arc::new(config.clone()),
         };
         // A snapshot does not include the root block's hash, but a stored child block may supply it.
-        replica.set_root_hash();
-        replica.recover_stable(image.snapshot.as_ref());
-        replica.recover_executing();
-        replica.recover_announced();
+        replica.copy_root_hash_from_tree();
+        replica.recover_stable_checkpoint(image.snapshot.as_ref());
+        replica.recover_pending_executions();
+        replica.recover_announced_commits();
         replica
     }
 
     fn step(&mut self, now: Now, input: Input<Message>, out: &mut Effects) {
-        if self.store_lost {
+        if self.is_store_lost {
             return;
         }
         match input {
@@ -252,9 +255,9 @@ impl<R: Rules> Protocol for HotStuff<R> {
             Input::SnapshotTaken(taken) => self.on_snapshot_taken(now, *taken, out),
             Input::TakeSnapshot => self.snapshots.request_store(),
             Input::Staged { index, fits } => self.snapshots.on_staged(&mut self.kernel, index, fits),
-            // There are no edges.
+            // Only a leader with edge nodes requests projections, and HotStuff supports no edge nodes.
             Input::Projected { .. } => {}
-            Input::ExpiryAt(at) => self.kernel.expiry = at,
+            Input::ExpiryAt(expiry) => self.kernel.expiry = expiry,
             Input::Convicted(convictions) => drop(self.accuser.on_convicted(&convictions, out)),
             Input::Forged { from } => out.note(|| Event::Forged { from }.into()),
             // Only signed requests are ordered.
@@ -272,7 +275,7 @@ impl<R: Rules> Protocol for HotStuff<R> {
             // Neither applies: leaders rotate, and membership is fixed within an instance.
             Input::TransferLeadership { .. } | Input::Reconfigure(_) => {}
         }
-        self.follow_up(now, out);
+        self.finish_step(now, out);
     }
 
     fn payload_bytes(message: &Message) -> u64 {
@@ -296,11 +299,11 @@ impl<R: Rules> Protocol for HotStuff<R> {
     }
 
     fn next_deadline(&self) -> Option<MonoTime> {
-        if self.store_lost {
+        if self.is_store_lost {
             return None;
         }
         let last_durable = self.kernel.persist.durable().min(self.kernel.log.last_index());
-        let can_apply = self.snapshots.is_idle() && self.sync.installing.is_none() && !self.awaits_initial_state;
+        let can_apply = self.snapshots.is_idle() && self.sync.pending_install.is_none() && !self.awaits_initial_state;
         let must_apply = self.kernel.apply_requested < last_durable && can_apply;
 
         // A deadline in the past makes the executor step the replica at once.
@@ -309,7 +312,7 @@ impl<R: Rules> Protocol for HotStuff<R> {
             immediate,
             self.pacemaker.deadline(),
             self.sync.deadline(),
-            self.end_deadline(),
+            self.final_qc_deadline(),
             self.checkpoint_deadline(),
             self.accuser.deadline(),
             self.snapshots.deadline(),
@@ -348,7 +351,7 @@ impl<R: Rules> Protocol for HotStuff<R> {
         usage.push(BufferUsage {
             name: "blocks kept for catch-up",
             bytes: self.sync.kept_bytes(),
-            limit_bytes: self.keep_limits().bytes,
+            limit_bytes: self.catch_up_limits().bytes,
         });
         usage.push(self.accuser.usage());
     }
@@ -403,12 +406,12 @@ impl<R: Rules> HotStuff<R> {
         self.config.rules.on(rule)
     }
 
-    fn leader(&self, view: Term) -> Option<NodeId> {
+    fn leader_of(&self, view: Term) -> Option<NodeId> {
         self.quorum.primary_of(view)
     }
 
-    fn leads(&self, view: Term) -> bool {
-        self.leader(view) == Some(self.kernel.id)
+    fn is_leader_of(&self, view: Term) -> bool {
+        self.leader_of(view) == Some(self.kernel.id)
     }
 
     /// All voters except this replica.
@@ -428,17 +431,17 @@ impl<R: Rules> HotStuff<R> {
 
     /// Runs at the end of every step: counts this replica's durable votes, proposes, updates the timer and issues the
     /// step's write.
-    fn follow_up(&mut self, now: Now, out: &mut Effects) {
-        self.leaders.prober.time_write(now, &self.kernel);
-        self.accuse(now, out);
-        self.broadcast_end(now, out);
+    fn finish_step(&mut self, now: Now, out: &mut Effects) {
+        self.leader_health.prober.time_write(now, &self.kernel);
+        self.submit_due_evidence(now, out);
+        self.broadcast_final_qc_if_due(now, out);
         self.continue_transfer(now, out);
         self.restore_if_durable(now, out);
         self.snapshots.stage_if_due(&self.kernel, out);
         self.count_own_messages(now, out);
         self.propose_if_due(now, out);
         self.update_timer(now);
-        self.skip_if_due(now, out);
+        self.skip_view_if_due(now, out);
         self.flush(out);
         self.apply_ready(out);
     }

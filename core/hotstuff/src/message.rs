@@ -178,37 +178,37 @@ pub struct SignedCheckpoint {
     pub signature: Signature,
 }
 
-/// Whether a quorum has signed `qc`, or it is the QC for the genesis block. `distinct` is the value of the rule
-/// `hotstuff.distinct-signers`.
+/// Whether a quorum has signed `qc`, or it is the QC for the genesis block. `requires_distinct_signers` is the value of
+/// the rule `hotstuff.distinct-signers`.
 pub(super) fn is_well_formed_qc(
     qc: &QuorumCertificate,
     genesis_hash: Hash256,
     quorum: &ByzantineQuorum,
-    distinct: bool,
+    requires_distinct_signers: bool,
 ) -> bool {
     let is_genesis = *qc == QuorumCertificate::for_genesis(genesis_hash);
-    is_genesis || (is_valid_view(qc.view) && is_quorum(&qc.certificate, quorum, distinct))
+    is_genesis || (is_valid_view(qc.view) && is_quorum(&qc.certificate, quorum, requires_distinct_signers))
 }
 
 impl TimeoutCertificate {
     /// Returns the view of the highest QC reported by any signer.
     #[must_use]
-    pub fn highest(&self) -> Term {
+    pub fn highest_qc_view(&self) -> Term {
         self.highs.iter().copied().max().unwrap_or_default()
     }
 
     /// The view of the highest QC reported by `voter`.
-    pub(super) fn high_of(&self, voter: NodeId) -> Term {
+    pub(super) fn high_qc_view_of(&self, voter: NodeId) -> Term {
         let report = self.certificate.voters().zip(&self.highs).find(|(signer, _)| *signer == voter);
-        report.map_or(Term::MAX, |(_, high)| *high)
+        report.map_or(Term::MAX, |(_, high_qc_view)| *high_qc_view)
     }
 
     /// Whether a quorum has signed, and every signer reports a QC from an earlier view.
-    pub(super) fn is_well_formed(&self, quorum: &ByzantineQuorum, distinct: bool) -> bool {
+    pub(super) fn is_well_formed(&self, quorum: &ByzantineQuorum, requires_distinct_signers: bool) -> bool {
         is_valid_view(self.view)
             && self.highs.len() == self.certificate.signatures().len()
-            && self.highest() < self.view
-            && is_quorum(&self.certificate, quorum, distinct)
+            && self.highest_qc_view() < self.view
+            && is_quorum(&self.certificate, quorum, requires_distinct_signers)
     }
 }
 
@@ -217,8 +217,8 @@ pub(super) fn is_valid_view(view: Term) -> bool {
     view > Term(0) && view < Term::MAX
 }
 
-fn is_quorum(certificate: &Certificate, quorum: &ByzantineQuorum, distinct: bool) -> bool {
-    if distinct {
+fn is_quorum(certificate: &Certificate, quorum: &ByzantineQuorum, requires_distinct_signers: bool) -> bool {
+    if requires_distinct_signers {
         return certificate.is_quorum(quorum);
     }
     certificate.signatures().len() >= quorum.needed() as usize && certificate.voters().all(|node| quorum.is_voter(node))

@@ -27,6 +27,7 @@ use quorumscope_bft::internal::AdaptiveTimeout;
 
 use super::message::{self, Message, QuorumCertificate, Timeout, TimeoutCertificate, Vote};
 use super::persist::PersistExt as _;
+use super::votes::VoteSource;
 use super::{Effects, Event, HotStuff, IgnoreReason, OwnMessage, Settings, ViewReason};
 
 /// The maximum number of times that a timeout is doubled. Keeps the shift from overflowing.
@@ -49,7 +50,7 @@ pub(super) struct Pacemaker {
     /// Whether the timer has expired since the last commit. A view can still end with a QC after that.
     has_expired: bool,
     /// The number of failed views since the last commit.
-    pub(super) failures: u32,
+    pub(super) failed_views: u32,
     /// The number of times that the timeout was retransmitted in this view. Each retransmission doubles the timer.
     retransmissions: u32,
     /// The latest timeout from each voter.
@@ -91,13 +92,13 @@ impl Pacemaker {
     }
 
     /// The voters that have timed out in this view.
-    fn voters(&self, view: Term) -> impl Iterator<Item = NodeId> {
+    fn timed_out_voters(&self, view: Term) -> impl Iterator<Item = NodeId> {
         self.timeouts.iter().filter(move |(_, timeout)| timeout.view == view).map(|(voter, _)| *voter)
     }
 
     /// The number of stored timeouts.
     #[cfg(test)]
-    pub(super) fn len(&self) -> usize {
+    pub(super) fn stored_timeouts(&self) -> usize {
         self.timeouts.len()
     }
 }
@@ -105,7 +106,7 @@ impl Pacemaker {
 impl<R: Rules> HotStuff<R> {
     /// The timeout for the current view, including backoff.
     pub(super) fn view_timeout(&self) -> TimeDelta {
-        let doublings = self.pacemaker.failures.saturating_add(self.pacemaker.retransmissions).min(MAX_DOUBLINGS);
+        let doublings = self.pacemaker.failed_views.saturating_add(self.pacemaker.retransmissions).min(MAX_DOUBLINGS);
         if self.on(Rule::HotStuffTimerIsCapped) {
             self.pacemaker.timeout.after_doublings(doublings)
         } else {
@@ -116,7 +117,7 @@ impl<R: Rules> HotStuff<R> {
     /// Starts the view timer if work is pending, and stops it otherwise.
     pub(super) fn update_timer(&mut self, now: Now) {
         self.pacemaker.expiry = self.next_expiry(now);
-        let needs_timer = self.wants_progress(now) && self.quorum.is_voter(self.kernel.id);
+        let needs_timer = self.needs_view_progress(now) && self.quorum.is_voter(self.kernel.id);
         if !needs_timer {
             self.pacemaker.timer = None;
             self.pacemaker.started_at = None;
@@ -134,24 +135,24 @@ impl<R: Rules> HotStuff<R> {
         }
         let keeps_timeout = self.on(Rule::HotStuffKeepTimeout);
         let pacemaker = &mut self.pacemaker;
-        let failures = std::mem::take(&mut pacemaker.failures);
+        let failed_views = std::mem::take(&mut pacemaker.failed_views);
         let has_expired = std::mem::take(&mut pacemaker.has_expired);
-        let transfer = std::mem::take(&mut pacemaker.longest_transfer);
+        let transfer_time = std::mem::take(&mut pacemaker.longest_transfer);
         let shortest_view = pacemaker.shortest_view.take();
         if keeps_timeout && let Some(shortest_view) = shortest_view {
-            // The longest time needs only half the margin of the shortest.
-            let needed = shortest_view.max(TimeDelta(transfer.0 / 2));
+            // The timeout adds a margin to this time. A measured transfer is an upper bound, so half of it is enough.
+            let needed_time = shortest_view.max(TimeDelta(transfer_time.0 / 2));
             // An expired timer counts as a failure even if a QC ended the view afterwards.
-            let failures = if has_expired { failures.max(1) } else { failures };
-            pacemaker.timeout.record(failures, needed);
+            let failed_views = if has_expired { failed_views.max(1) } else { failed_views };
+            pacemaker.timeout.record(failed_views, needed_time);
         }
     }
 
     /// Gives up the current view at once if work is pending and its leader is silent or slow. See `leaders`.
-    pub(super) fn skip_if_due(&mut self, now: Now, out: &mut Effects) {
+    pub(super) fn skip_view_if_due(&mut self, now: Now, out: &mut Effects) {
         let view = self.view;
-        let is_open = self.pacemaker.timer.is_some() && self.voting.voted < view;
-        if is_open && self.skips(view) {
+        let can_still_vote = self.pacemaker.timer.is_some() && self.voting.voted < view;
+        if can_still_vote && self.should_skip_view(view) {
             self.broadcast_timeout(now, out);
         }
     }
@@ -162,9 +163,9 @@ impl<R: Rules> HotStuff<R> {
         self.resend_checkpoint_vote(now, out);
         if self.pacemaker.timer.is_some_and(|timer| now.mono >= timer.deadline) {
             self.pacemaker.timer = None;
-            if self.wants_progress(now) {
+            if self.needs_view_progress(now) {
                 self.pacemaker.has_expired = true;
-                self.leaders.has_expired = true;
+                self.leader_health.has_expired = true;
                 self.broadcast_timeout(now, out);
             }
         }
@@ -183,9 +184,9 @@ impl<R: Rules> HotStuff<R> {
             self.pacemaker.retransmissions = self.pacemaker.retransmissions.saturating_add(1);
         } else {
             let waited = self.view_timeout();
-            let others = self.quorum.count_distinct_voters(self.pacemaker.voters(view));
-            out.note(|| match self.leader(view) {
-                Some(leader) if self.skips(view) => Event::LeaderSkipped { view, leader }.into(),
+            let others = self.quorum.count_distinct_voters(self.pacemaker.timed_out_voters(view));
+            out.note(|| match self.leader_of(view) {
+                Some(leader) if self.should_skip_view(view) => Event::LeaderSkipped { view, leader }.into(),
                 Some(_) | None => Event::TimedOut { view, waited, others }.into(),
             });
         }
@@ -193,14 +194,14 @@ impl<R: Rules> HotStuff<R> {
         // Stop voting in this view.
         if self.voting.voted < view {
             self.voting.voted = view;
-            self.kernel.persist.changed();
+            self.kernel.persist.mark_changed();
         }
         let Some(timeout) = self.signed_timeout() else { return };
         let after = self.kernel.persist.barrier();
         self.broadcast(&Message::Timeout(Box::new(timeout.clone())), after, out);
 
         if !self.on(Rule::HotStuffTimeoutCertificates) {
-            self.pacemaker.failures = self.pacemaker.failures.saturating_add(1);
+            self.pacemaker.failed_views = self.pacemaker.failed_views.saturating_add(1);
             self.enter_view(now, view.next(), ViewReason::Alone, out);
         } else if let Some(write_id) = after {
             self.own_messages.push_back((write_id, OwnMessage::Timeout(Box::new(timeout))));
@@ -212,35 +213,35 @@ impl<R: Rules> HotStuff<R> {
     /// Builds this replica's timeout for the current view. Reuses the signature until the highest QC changes.
     fn signed_timeout(&mut self) -> Option<Timeout> {
         let view = self.view;
-        let high = Arc::clone(&self.newest_qc);
+        let high_qc = Arc::clone(&self.newest_qc);
         let signature = match self.pacemaker.last_timeout {
-            Some(last) if last.view == view && last.high_qc_view == high.view => last.signature,
+            Some(last) if last.view == view && last.high_qc_view == high_qc.view => last.signature,
             Some(_) | None => {
-                let statement = message::timeout_statement(&self.config.domain(), view, high.view);
+                let statement = message::timeout_statement(&self.config.domain(), view, high_qc.view);
                 self.kernel.signer.as_ref()?.sign(&statement)
             }
         };
-        self.pacemaker.last_timeout = Some(SignedTimeout { view, high_qc_view: high.view, signature });
+        self.pacemaker.last_timeout = Some(SignedTimeout { view, high_qc_view: high_qc.view, signature });
 
         // The vote is only useful while its view has no QC.
         let last_vote = if self.on(Rule::HotStuffVotesInTimeouts) { self.signed_vote() } else { None };
-        let vote = last_vote.filter(|vote| vote.view > high.view);
+        let vote = last_vote.filter(|vote| vote.view > high_qc.view);
 
         // A QC of the previous view proves the current view, so no TC is needed.
-        let entered_by = if high.view.next() == view { None } else { self.entered_by.clone() };
-        Some(Timeout { view, high, entered_by, vote, signature })
+        let entered_by = if high_qc.view.next() == view { None } else { self.last_tc.clone() };
+        Some(Timeout { view, high: high_qc, entered_by, vote, signature })
     }
 
     /// Handles a peer's timeout, after the certificates and the vote that it carries.
     pub(super) fn on_timeout(&mut self, now: Now, from: NodeId, timeout: Timeout, out: &mut Effects) {
         self.learn_certificate(now, &timeout.high, Some(from), out);
-        if let Some(proof) = &timeout.entered_by {
-            self.learn_timeout_certificate(now, proof, out);
+        if let Some(tc) = &timeout.entered_by {
+            self.learn_timeout_certificate(now, tc, out);
         }
         if self.on(Rule::HotStuffVotesInTimeouts)
             && let Some(vote) = timeout.vote
         {
-            self.count_vote(now, from, vote, true, out);
+            self.count_vote(now, from, vote, VoteSource::Timeout, out);
         }
 
         let is_retransmission = self.pacemaker.timeouts.get(&from).is_some_and(|known| known.view >= timeout.view);
@@ -268,8 +269,8 @@ impl<R: Rules> HotStuff<R> {
     /// Rate-limits responses to retransmitted timeouts. The receiver treats such a response as a retransmission and
     /// responds in turn, so a Byzantine node or duplicated messages could otherwise cause a message storm.
     pub(super) fn admit_response(&mut self, now: Now, voter: NodeId) -> bool {
-        let pause = self.config.settings.view_timeout;
-        let is_too_soon = self.pacemaker.responded_at.get(&voter).is_some_and(|last| now.mono < *last + pause);
+        let min_interval = self.config.settings.view_timeout;
+        let is_too_soon = self.pacemaker.responded_at.get(&voter).is_some_and(|last| now.mono < *last + min_interval);
         if is_too_soon {
             return false;
         }
@@ -278,14 +279,14 @@ impl<R: Rules> HotStuff<R> {
     }
 
     /// Sends a lagging replica the QC and TC that it needs to enter the current view.
-    fn send_certificates(&self, lagging: NodeId, high: &QuorumCertificate, out: &mut Effects) {
-        if high.view < self.newest_qc.view {
-            out.send(lagging, Message::Certificate(Arc::clone(&self.newest_qc)), None);
+    fn send_certificates(&self, lagging_peer: NodeId, high_qc: &QuorumCertificate, out: &mut Effects) {
+        if high_qc.view < self.newest_qc.view {
+            out.send(lagging_peer, Message::Certificate(Arc::clone(&self.newest_qc)), None);
         }
-        if let Some(proof) = &self.entered_by
-            && proof.view.next() == self.view
+        if let Some(tc) = &self.last_tc
+            && tc.view.next() == self.view
         {
-            out.send(lagging, Message::TimeoutCertificate(Arc::clone(proof)), None);
+            out.send(lagging_peer, Message::TimeoutCertificate(Arc::clone(tc)), None);
         }
     }
 
@@ -297,15 +298,15 @@ impl<R: Rules> HotStuff<R> {
         if view != self.view || !self.on(Rule::HotStuffTimeoutCertificates) {
             return;
         }
-        let have = self.quorum.count_distinct_voters(self.pacemaker.voters(view));
+        let timeout_count = self.quorum.count_distinct_voters(self.pacemaker.timed_out_voters(view));
         let needed = self.quorum.needed();
-        out.note(|| Event::TimeoutCounted { view, voter, have, needed }.into());
-        if have >= needed {
-            let proof = Arc::new(self.form_timeout_certificate(view, needed));
-            let highest = proof.highest();
+        out.note(|| Event::TimeoutCounted { view, voter, have: timeout_count, needed }.into());
+        if timeout_count >= needed {
+            let tc = Arc::new(self.form_timeout_certificate(view, needed));
+            let highest = tc.highest_qc_view();
             out.note(|| Event::TimeoutCertificateFormed { view, highest }.into());
-            self.learn_timeout_certificate(now, &proof, out);
-        } else if have >= self.quorum.one_honest() && !self.pacemaker.has_timed_out(view) {
+            self.learn_timeout_certificate(now, &tc, out);
+        } else if timeout_count >= self.quorum.one_honest() && !self.pacemaker.has_timed_out(view) {
             self.broadcast_timeout(now, out);
         }
     }
@@ -320,17 +321,17 @@ impl<R: Rules> HotStuff<R> {
     }
 
     /// Handles a verified TC by entering the following view, unless the TC is stale.
-    pub(super) fn learn_timeout_certificate(&mut self, now: Now, proof: &Arc<TimeoutCertificate>, out: &mut Effects) {
-        if proof.view < self.view || !self.on(Rule::HotStuffTimeoutCertificates) {
+    pub(super) fn learn_timeout_certificate(&mut self, now: Now, tc: &Arc<TimeoutCertificate>, out: &mut Effects) {
+        if tc.view < self.view || !self.on(Rule::HotStuffTimeoutCertificates) {
             return;
         }
-        if proof.view == self.view {
-            self.note_failed_view();
+        if tc.view == self.view {
+            self.record_failed_view();
         }
-        self.entered_by = Some(Arc::clone(proof));
-        self.kernel.persist.changed();
-        self.pacemaker.failures = self.pacemaker.failures.saturating_add(1);
-        self.enter_view(now, proof.view.next(), ViewReason::TimeoutCertificate, out);
+        self.last_tc = Some(Arc::clone(tc));
+        self.kernel.persist.mark_changed();
+        self.pacemaker.failed_views = self.pacemaker.failed_views.saturating_add(1);
+        self.enter_view(now, tc.view.next(), ViewReason::TimeoutCertificate, out);
     }
 
     /// Enters a later view.
@@ -347,15 +348,15 @@ impl<R: Rules> HotStuff<R> {
             let shortest_view = self.pacemaker.shortest_view.unwrap_or(duration);
             self.pacemaker.shortest_view = Some(shortest_view.min(duration));
         }
-        let transfer = duration.unwrap_or_default().min(self.leaders.transfer_time());
-        self.pacemaker.longest_transfer = self.pacemaker.longest_transfer.max(transfer);
+        let transfer_time = duration.unwrap_or_default().min(self.leader_health.transfer_time());
+        self.pacemaker.longest_transfer = self.pacemaker.longest_transfer.max(transfer_time);
         self.monitor_leaders(now, duration, out);
 
         self.view = view;
         self.pacemaker.retransmissions = 0;
         self.pacemaker.timer = None;
         self.update_timer(now);
-        if let Some(leader) = self.leader(view) {
+        if let Some(leader) = self.leader_of(view) {
             out.note(|| Event::ViewEntered { view, leader, reason }.into());
         }
     }

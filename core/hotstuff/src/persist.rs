@@ -9,6 +9,7 @@ use quorumscope_bft::StableCheckpoint;
 
 use super::block::Block;
 use super::hard::HardState;
+use super::votes::VoteSource;
 use super::{Effects, HotStuff, OwnMessage};
 
 pub(super) type Persist = quorumscope_base::internal::Persist<HardState>;
@@ -16,36 +17,36 @@ pub(super) type Persist = quorumscope_base::internal::Persist<HardState>;
 /// Adds HotStuff's hard state to the pending write.
 pub(super) trait PersistExt {
     /// Schedules a write of the voting state and the certificates. Returns the write's ID.
-    fn changed(&mut self) -> WriteId;
+    fn mark_changed(&mut self) -> WriteId;
 
     /// Adds a new block to the pending write.
-    fn block(&mut self, block: &Arc<Block>);
+    fn add_block(&mut self, block: &Arc<Block>);
 
     /// Records that these blocks were dropped.
-    fn dropped(&mut self, blocks: Vec<Hash256>);
+    fn drop_blocks(&mut self, blocks: Vec<Hash256>);
 
     /// Adds a checkpoint certificate to the pending write.
-    fn stable(&mut self, proof: &Arc<StableCheckpoint>);
+    fn set_stable_checkpoint(&mut self, proof: &Arc<StableCheckpoint>);
 }
 
 impl PersistExt for Persist {
-    fn changed(&mut self) -> WriteId {
+    fn mark_changed(&mut self) -> WriteId {
         self.hard_state_mut();
         self.current_write().write_id
     }
 
-    fn block(&mut self, block: &Arc<Block>) {
+    fn add_block(&mut self, block: &Arc<Block>) {
         let hard = self.hard_state_mut();
         // A write applies its drops last, so an earlier drop in this step would remove the block again.
         hard.dropped.retain(|dropped| *dropped != block.hash());
         hard.blocks.push(Arc::clone(block));
     }
 
-    fn dropped(&mut self, blocks: Vec<Hash256>) {
+    fn drop_blocks(&mut self, blocks: Vec<Hash256>) {
         self.hard_state_mut().dropped.extend(blocks);
     }
 
-    fn stable(&mut self, proof: &Arc<StableCheckpoint>) {
+    fn set_stable_checkpoint(&mut self, proof: &Arc<StableCheckpoint>) {
         self.hard_state_mut().stable = Some(Arc::clone(proof));
     }
 }
@@ -58,7 +59,7 @@ impl<R: Rules> HotStuff<R> {
             committed: self.committed,
             root: self.root,
             high: Some(Arc::clone(&self.high_qc)),
-            entered_by: self.entered_by.clone(),
+            entered_by: self.last_tc.clone(),
             ..HardState::default()
         }
     }
@@ -74,7 +75,7 @@ impl<R: Rules> HotStuff<R> {
         }
         self.written_qc_view = self.high_qc.view;
 
-        let tc_view = self.entered_by.as_ref().map_or(Term(0), |proof| proof.view);
+        let tc_view = self.last_tc.as_ref().map_or(Term(0), |tc| tc.view);
         if tc_view == self.written_tc_view {
             state.entered_by = None;
         }
@@ -98,7 +99,7 @@ impl<R: Rules> HotStuff<R> {
             }
             let Some((_, message)) = self.own_messages.pop_front() else { return };
             match message {
-                OwnMessage::Vote(vote) => self.count_vote(now, self.kernel.id, vote, false, out),
+                OwnMessage::Vote(vote) => self.count_vote(now, self.kernel.id, vote, VoteSource::Direct, out),
                 OwnMessage::Timeout(timeout) => self.count_timeout(now, self.kernel.id, *timeout, out),
             }
         }

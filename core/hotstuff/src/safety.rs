@@ -41,7 +41,7 @@ pub(super) struct VotingRules {
 
 impl VotingState {
     /// The reason not to vote for this block, if any.
-    pub(super) fn rejection(&self, block: &Block, tree: &BlockTree, rules: VotingRules) -> Option<VoteRejection> {
+    pub(super) fn vote_rejection(&self, block: &Block, tree: &BlockTree, rules: VotingRules) -> Option<VoteRejection> {
         if rules.once_per_view && block.view() <= self.voted {
             return Some(VoteRejection::Voted { voted: self.voted });
         }

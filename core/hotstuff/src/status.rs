@@ -55,9 +55,9 @@ impl<R: Rules> HotStuff<R> {
     /// Returns the replica's role in the current view.
     #[must_use]
     pub fn role(&self) -> Role {
-        if self.store_lost || !self.quorum.is_voter(self.kernel.id) {
+        if self.is_store_lost || !self.quorum.is_voter(self.kernel.id) {
             Role::Learner
-        } else if self.leads(self.view) {
+        } else if self.is_leader_of(self.view) {
             Role::Leader
         } else {
             Role::Follower
@@ -75,38 +75,38 @@ impl<R: Rules> HotStuff<R> {
             role: self.role(),
             term: self.term(),
             voted_for: None,
-            leader: self.leader(self.view),
+            leader: self.leader_of(self.view),
             commit: if self.awaits_initial_state { self.kernel.applied } else { self.committed.index },
             applied: self.kernel.applied,
             durable: self.kernel.persist.durable(),
             timer: self.pacemaker.timer,
-            votes: self.voters_in(self.view).map(|voter| (voter, true)).collect(),
+            votes: self.voters_in_view(self.view).map(|voter| (voter, true)).collect(),
             progress: Vec::new(),
             detail: Some(Box::new(detail)),
         }
     }
 
     pub(super) fn block_statuses(&self) -> Vec<BlockStatus> {
-        let recent = self.tree.iter().filter(|block| block.view().0 + RECENT_VIEWS > self.view.0);
-        let mut recent: Vec<&Block> = recent.map(|block| &**block).collect();
-        small_sort::sort(&mut recent, |a, b| (a.view(), a.hash()) < (b.view(), b.hash()));
+        let recent_blocks = self.tree.iter().filter(|block| block.view().0 + RECENT_VIEWS > self.view.0);
+        let mut recent_blocks: Vec<&Block> = recent_blocks.map(|block| &**block).collect();
+        small_sort::sort(&mut recent_blocks, |a, b| (a.view(), a.hash()) < (b.view(), b.hash()));
 
-        let committed: Vec<_> = match self.committed.block {
-            Some(last) => self.tree.chain(last).map(|block| block.hash()).take(recent.len()).collect(),
+        let committed_hashes: Vec<_> = match self.committed.block {
+            Some(tip) => self.tree.chain_from(tip).map(|block| block.hash()).take(recent_blocks.len()).collect(),
             None => Vec::new(),
         };
 
-        let mut statuses = Vec::with_capacity(recent.len());
-        for block in &recent {
+        let mut statuses = Vec::with_capacity(recent_blocks.len());
+        for block in &recent_blocks {
             let hash = block.hash();
-            let has_child = recent.iter().any(|child| child.parent() == hash);
+            let has_child = recent_blocks.iter().any(|child| child.parent() == hash);
             statuses.push(BlockStatus {
                 hash,
                 parent: block.parent(),
                 view: block.view(),
                 certified: self.high_qc.block == hash || has_child,
-                committed: committed.contains(&hash),
-                requests: block.requests(),
+                committed: committed_hashes.contains(&hash),
+                requests: block.request_count(),
             });
         }
         statuses

@@ -8,6 +8,10 @@ use quorumscope_bft::testing::{EpochProtocol, Promise, TestKeys, TestProtocol, T
 
 use super::{Config, Event, HotStuff, Message};
 
+// The first element of a promise's key gives the kind of promise.
+const VOTE_PROMISE: u64 = 1;
+const PROPOSAL_PROMISE: u64 = 2;
+
 impl TestProtocol for HotStuff<Switches> {
     type OwnEvent = Event;
 
@@ -27,8 +31,10 @@ impl TestProtocol for HotStuff<Switches> {
 
     fn promise(message: &Message) -> Option<Promise> {
         match message {
-            Message::Vote(vote) => Some((vec![1, vote.view.0], vote.block)),
-            Message::Proposal(proposal) => Some((vec![2, proposal.block.view().0], proposal.block.hash())),
+            Message::Vote(vote) => Some((vec![VOTE_PROMISE, vote.view.0], vote.block)),
+            Message::Proposal(proposal) => {
+                Some((vec![PROPOSAL_PROMISE, proposal.block.view().0], proposal.block.hash()))
+            }
             _ => None,
         }
     }

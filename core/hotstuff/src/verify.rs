@@ -23,35 +23,35 @@ impl<R: Rules> HotStuff<R> {
             return;
         }
         let domain = self.config.domain();
-        let by = Identity::Node(from);
+        let sender = Identity::Node(from);
         match message {
             Message::Proposal(proposal) => {
                 let Proposal { block, entered_by, signature } = &**proposal;
                 let statement = message::proposal_statement(&domain, block.view(), &block.hash());
-                claims.push(SignatureCheck { by, statement, signature: *signature });
-                self.claim_certificate(&domain, block.justify(), claims);
-                self.claim_timeout_certificate(&domain, entered_by.as_ref(), claims);
+                claims.push(SignatureCheck { by: sender, statement, signature: *signature });
+                self.list_qc_claims(&domain, block.justify(), claims);
+                self.list_tc_claims(&domain, entered_by.as_ref(), claims);
                 block.batch().claims(self.config.cluster, claims);
             }
-            Message::Vote(vote) => self.claim_vote(&domain, from, vote, claims),
+            Message::Vote(vote) => self.list_vote_claims(&domain, from, vote, claims),
             // A stale certificate can no longer have any effect, so skip its verification.
-            Message::Certificate(certificate) if self.is_obsolete(certificate) => {}
-            Message::TimeoutCertificate(proof) if proof.view < self.view => {}
-            Message::Certificate(certificate) => self.claim_certificate(&domain, certificate, claims),
+            Message::Certificate(qc) if self.is_qc_obsolete(qc) => {}
+            Message::TimeoutCertificate(tc) if tc.view < self.view => {}
+            Message::Certificate(qc) => self.list_qc_claims(&domain, qc, claims),
             Message::Timeout(timeout) => {
                 let Timeout { view, high, entered_by, vote, signature } = &**timeout;
                 let statement = message::timeout_statement(&domain, *view, high.view);
-                claims.push(SignatureCheck { by, statement, signature: *signature });
-                self.claim_certificate(&domain, high, claims);
-                self.claim_timeout_certificate(&domain, entered_by.as_ref(), claims);
+                claims.push(SignatureCheck { by: sender, statement, signature: *signature });
+                self.list_qc_claims(&domain, high, claims);
+                self.list_tc_claims(&domain, entered_by.as_ref(), claims);
                 if let Some(vote) = vote {
-                    self.claim_vote(&domain, from, vote, claims);
+                    self.list_vote_claims(&domain, from, vote, claims);
                 }
             }
-            Message::TimeoutCertificate(proof) => self.claim_timeout_certificate(&domain, Some(proof), claims),
+            Message::TimeoutCertificate(tc) => self.list_tc_claims(&domain, Some(tc), claims),
             Message::Checkpoint(signed) => claims.push(signed.checkpoint.claim(&domain, from, signed.signature)),
             // The proof of the initial state has already been verified.
-            Message::Stable(proof) if self.config.is_root(proof) => {}
+            Message::Stable(proof) if self.config.is_initial_checkpoint(proof) => {}
             Message::Stable(proof) => proof.claims(&domain, claims),
             Message::Evidence(evidence) if self.accuser.is_obsolete(evidence) => {}
             Message::Evidence(evidence) => claims.extend(evidence.claims(self.config.cluster)),
@@ -61,43 +61,38 @@ impl<R: Rules> HotStuff<R> {
         }
     }
 
-    fn claim_vote(&self, domain: &Domain, by: NodeId, vote: &Vote, claims: &mut Vec<SignatureCheck>) {
-        if self.wants_vote(vote) {
-            let names_view = self.on(Rule::HotStuffCertificateNamesView);
-            let statement = message::vote_statement(domain, vote.view, &vote.block, names_view);
-            claims.push(SignatureCheck { by: Identity::Node(by), statement, signature: vote.signature });
+    fn list_vote_claims(&self, domain: &Domain, voter: NodeId, vote: &Vote, claims: &mut Vec<SignatureCheck>) {
+        if self.is_vote_useful(vote) {
+            let covers_view = self.on(Rule::HotStuffCertificateNamesView);
+            let statement = message::vote_statement(domain, vote.view, &vote.block, covers_view);
+            claims.push(SignatureCheck { by: Identity::Node(voter), statement, signature: vote.signature });
         }
     }
 
-    fn claim_certificate(&self, domain: &Domain, proof: &Arc<QuorumCertificate>, claims: &mut Vec<SignatureCheck>) {
+    fn list_qc_claims(&self, domain: &Domain, qc: &Arc<QuorumCertificate>, claims: &mut Vec<SignatureCheck>) {
         if self.on(Rule::HotStuffVerifyCertificates) {
-            let names_view = self.on(Rule::HotStuffCertificateNamesView);
-            let statement = message::vote_statement(domain, proof.view, &proof.block, names_view);
-            proof.certificate.claims(|_| statement.clone(), claims);
+            let covers_view = self.on(Rule::HotStuffCertificateNamesView);
+            let statement = message::vote_statement(domain, qc.view, &qc.block, covers_view);
+            qc.certificate.claims(|_| statement.clone(), claims);
         }
     }
 
-    fn claim_timeout_certificate(
-        &self,
-        domain: &Domain,
-        proof: Option<&Arc<TimeoutCertificate>>,
-        claims: &mut Vec<SignatureCheck>,
-    ) {
+    fn list_tc_claims(&self, domain: &Domain, tc: Option<&Arc<TimeoutCertificate>>, claims: &mut Vec<SignatureCheck>) {
         if self.on(Rule::HotStuffVerifyCertificates)
-            && let Some(proof) = proof
+            && let Some(tc) = tc
         {
-            let statement = |voter| message::timeout_statement(domain, proof.view, proof.high_of(voter));
-            proof.certificate.claims(statement, claims);
+            let statement = |voter| message::timeout_statement(domain, tc.view, tc.high_qc_view_of(voter));
+            tc.certificate.claims(statement, claims);
         }
     }
 
     /// Whether a standalone QC is too old to have any effect, now or later.
-    fn is_obsolete(&self, certificate: &QuorumCertificate) -> bool {
-        certificate.view <= self.committed.view.min(self.high_qc.view)
+    fn is_qc_obsolete(&self, qc: &QuorumCertificate) -> bool {
+        qc.view <= self.committed.view.min(self.high_qc.view)
     }
 
     /// Whether this vote is still useful, i.e. its view is above that of the highest QC.
-    pub(super) fn wants_vote(&self, vote: &Vote) -> bool {
+    pub(super) fn is_vote_useful(&self, vote: &Vote) -> bool {
         vote.view > self.high_qc.view
     }
 
@@ -107,22 +102,22 @@ impl<R: Rules> HotStuff<R> {
             return Self::ignore(from, reason, out);
         }
         if self.has_ended() && message.is_consensus() {
-            return self.reply_with_end(now, from, &message, out);
+            return self.reply_with_final_qc(now, from, &message, out);
         }
         self.scan_for_evidence(from, &message);
-        self.heard_from(from);
+        self.record_message_from(from);
         match message {
             Message::Proposal(proposal) => self.on_proposal(now, from, &proposal, out),
             Message::Vote(vote) => self.on_vote(now, from, vote, out),
             // The signatures of a stale QC were not verified, so it must not be used.
-            Message::Certificate(certificate) if self.is_obsolete(&certificate) => {}
-            Message::Certificate(certificate) => self.on_certificate(now, &certificate, from, out),
+            Message::Certificate(qc) if self.is_qc_obsolete(&qc) => {}
+            Message::Certificate(qc) => self.on_certificate(now, &qc, from, out),
             Message::Timeout(timeout) => self.on_timeout(now, from, *timeout, out),
-            Message::TimeoutCertificate(proof) => self.learn_timeout_certificate(now, &proof, out),
+            Message::TimeoutCertificate(tc) => self.learn_timeout_certificate(now, &tc, out),
             Message::Fetch(fetch) => self.on_fetch(now, from, &fetch, out),
-            Message::Blocks(blocks) => self.on_fetched(now, from, &blocks, out),
-            Message::Checkpoint(signed) => self.on_checkpoint(from, &signed, out),
-            Message::Stable(proof) => self.on_stable(from, *proof, out),
+            Message::Blocks(blocks) => self.on_fetch_response(now, from, &blocks, out),
+            Message::Checkpoint(signed) => self.on_checkpoint_vote(from, &signed, out),
+            Message::Stable(proof) => self.on_checkpoint_certificate(from, *proof, out),
             Message::FetchChunk(fetch) => self.on_fetch_chunk(now, from, &fetch, out),
             Message::Chunk(chunk) => self.on_chunk(now, from, &chunk, out),
             Message::Evidence(evidence) => drop(self.accuser.on_evidence(from, evidence, out)),
@@ -141,7 +136,7 @@ impl<R: Rules> HotStuff<R> {
             return Some(IgnoreReason::NotAVoter);
         }
         if let Message::Proposal(proposal) = message
-            && self.leader(proposal.block.view()) != Some(from)
+            && self.leader_of(proposal.block.view()) != Some(from)
         {
             return Some(IgnoreReason::NotTheLeader);
         }
@@ -159,20 +154,20 @@ impl<R: Rules> HotStuff<R> {
                 self.is_valid_block(block)
                     && self.is_valid_batch(block)
                     && self.proves_view(block.view(), block.justify(), proposal.entered_by.as_ref())
-                    && self.may_extend(block.justify(), proposal.entered_by.as_ref())
+                    && self.is_safe_to_extend(block.justify(), proposal.entered_by.as_ref())
             }
             Message::Vote(vote) => message::is_valid_view(vote.view),
-            Message::Certificate(certificate) => self.is_valid_certificate(certificate),
+            Message::Certificate(qc) => self.is_valid_qc(qc),
             Message::Timeout(timeout) => {
                 let Timeout { view, high, entered_by, vote, .. } = &**timeout;
                 let is_valid_vote = |vote: &Vote| message::is_valid_view(vote.view) && vote.view <= *view;
                 message::is_valid_view(*view)
-                    && self.is_valid_certificate(high)
+                    && self.is_valid_qc(high)
                     && high.view < *view
                     && vote.as_ref().is_none_or(is_valid_vote)
                     && self.proves_view(*view, high, entered_by.as_ref())
             }
-            Message::TimeoutCertificate(proof) => self.is_valid_timeout_certificate(proof),
+            Message::TimeoutCertificate(tc) => self.is_valid_tc(tc),
             Message::Blocks(blocks) => {
                 blocks.len() <= self.config.settings.max_blocks_per_answer as usize
                     && blocks.iter().all(|block| self.is_valid_block(block))
@@ -188,17 +183,17 @@ impl<R: Rules> HotStuff<R> {
         }
     }
 
-    fn is_valid_certificate(&self, certificate: &QuorumCertificate) -> bool {
-        is_well_formed_qc(certificate, self.genesis_hash, &self.quorum, self.on(Rule::HotStuffDistinctSigners))
+    fn is_valid_qc(&self, qc: &QuorumCertificate) -> bool {
+        is_well_formed_qc(qc, self.genesis_hash, &self.quorum, self.on(Rule::HotStuffDistinctSigners))
     }
 
-    fn is_valid_timeout_certificate(&self, proof: &TimeoutCertificate) -> bool {
-        proof.is_well_formed(&self.quorum, self.on(Rule::HotStuffDistinctSigners))
+    fn is_valid_tc(&self, tc: &TimeoutCertificate) -> bool {
+        tc.is_well_formed(&self.quorum, self.on(Rule::HotStuffDistinctSigners))
     }
 
     fn is_valid_block(&self, block: &Block) -> bool {
         let justify = block.justify();
-        message::is_valid_view(block.view()) && justify.view < block.view() && self.is_valid_certificate(justify)
+        message::is_valid_view(block.view()) && justify.view < block.view() && self.is_valid_qc(justify)
     }
 
     /// Whether the batch is well formed and within the size limits.
@@ -208,19 +203,24 @@ impl<R: Rules> HotStuff<R> {
     }
 
     /// Whether the certificates prove that the view before `view` has ended.
-    fn proves_view(&self, view: Term, high: &QuorumCertificate, entered_by: Option<&Arc<TimeoutCertificate>>) -> bool {
+    fn proves_view(
+        &self,
+        view: Term,
+        high_qc: &QuorumCertificate,
+        entered_by: Option<&Arc<TimeoutCertificate>>,
+    ) -> bool {
         if !self.on(Rule::HotStuffTimeoutCertificates) {
             return true;
         }
         match entered_by {
-            None => high.view.next() == view,
-            Some(proof) => self.is_valid_timeout_certificate(proof) && proof.view.next() == view,
+            None => high_qc.view.next() == view,
+            Some(tc) => self.is_valid_tc(tc) && tc.view.next() == view,
         }
     }
 
     /// Whether `justify` is at least as high as every QC reported in the TC (DiemBFT v4, "safe to extend").
-    fn may_extend(&self, justify: &QuorumCertificate, entered_by: Option<&Arc<TimeoutCertificate>>) -> bool {
-        let highest_reported = entered_by.map_or(Term(0), |proof| proof.highest());
+    fn is_safe_to_extend(&self, justify: &QuorumCertificate, entered_by: Option<&Arc<TimeoutCertificate>>) -> bool {
+        let highest_reported = entered_by.map_or(Term(0), |tc| tc.highest_qc_view());
         justify.view >= highest_reported || !self.on(Rule::HotStuffTimeoutCertificates)
     }
 }

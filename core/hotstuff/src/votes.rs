@@ -15,20 +15,29 @@ use super::message::{self, Message, QuorumCertificate, Vote};
 use super::persist::PersistExt as _;
 use super::{Block, BlockId, Effects, Event, HotStuff, IgnoreReason, OwnMessage, ViewReason};
 
+/// How a vote reached the replica that counts it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum VoteSource {
+    /// The vote arrived in a `Message::Vote`, or is the replica's own.
+    Direct,
+    /// The vote was piggybacked on a timeout.
+    Timeout,
+}
+
 impl<R: Rules> HotStuff<R> {
     /// Votes for a block of the current view that is in the tree (§5, Algorithm 3). The vote is sent only after it is
     /// durable; otherwise the replica could vote again in the same view after a crash.
-    pub(super) fn vote(&mut self, block: &Block, out: &mut Effects) {
+    pub(super) fn cast_vote(&mut self, block: &Block, out: &mut Effects) {
         let view = block.view();
         let hash = block.hash();
         self.voting.voted = self.voting.voted.max(view);
         self.voting.vote = Some(BlockId { view, block: hash });
-        let write_id = self.kernel.persist.changed();
+        let write_id = self.kernel.persist.mark_changed();
         let justify = block.justify().view;
         out.note(|| Event::Voted { view, block: hash, justify, lock: self.voting.lock.view }.into());
 
         let Some(vote) = self.signed_vote() else { return };
-        let Some(leader) = self.leader(view) else { return };
+        let Some(leader) = self.leader_of(view) else { return };
         // Count the vote locally too, because the other votes may arrive in timeout messages.
         self.own_messages.push_back((write_id, OwnMessage::Vote(vote)));
         if leader != self.kernel.id {
@@ -46,51 +55,53 @@ impl<R: Rules> HotStuff<R> {
         {
             return Some(vote);
         }
-        let names_view = self.on(Rule::HotStuffCertificateNamesView);
-        let statement = message::vote_statement(&self.config.domain(), view, &block, names_view);
+        let covers_view = self.on(Rule::HotStuffCertificateNamesView);
+        let statement = message::vote_statement(&self.config.domain(), view, &block, covers_view);
         let vote = Vote { view, block, signature: self.kernel.signer.as_ref()?.sign(&statement) };
         self.pacemaker.last_vote = Some(vote);
         Some(vote)
     }
 
     pub(super) fn on_vote(&mut self, now: Now, from: NodeId, vote: Vote, out: &mut Effects) {
-        if self.wants_vote(&vote) {
-            self.count_vote(now, from, vote, false, out);
+        if self.is_vote_useful(&vote) {
+            self.count_vote(now, from, vote, VoteSource::Direct, out);
         } else {
             Self::ignore(from, IgnoreReason::Outdated, out);
         }
     }
 
     /// Counts a verified vote, even one addressed to another replica.
-    pub(super) fn count_vote(&mut self, now: Now, voter: NodeId, vote: Vote, in_timeout: bool, out: &mut Effects) {
+    pub(super) fn count_vote(&mut self, now: Now, voter: NodeId, vote: Vote, source: VoteSource, out: &mut Effects) {
         let is_newer = self.votes.get(&voter).is_none_or(|known| known.view < vote.view);
-        if !is_newer || !self.wants_vote(&vote) {
+        if !is_newer || !self.is_vote_useful(&vote) {
             return;
         }
         self.votes.insert(voter, vote);
 
         let Vote { view, block, .. } = vote;
-        let have = self.quorum.count_distinct_voters(self.voters_for(view, block));
+        let vote_count = self.quorum.count_distinct_voters(self.voters_for_block(view, block));
         let needed = self.quorum.needed();
-        out.note(|| Event::VoteCounted { view, block, voter, have, needed, in_timeout }.into());
-        if have < needed {
+        let in_timeout = source == VoteSource::Timeout;
+        out.note(|| Event::VoteCounted { view, block, voter, have: vote_count, needed, in_timeout }.into());
+        if vote_count < needed {
             return;
         }
 
         let matching_votes = self.votes.iter().filter(|(_, vote)| vote.view == view && vote.block == block);
         let signatures = matching_votes.map(|(voter, vote)| (*voter, vote.signature));
-        let qc = Arc::new(QuorumCertificate { view, block, certificate: Certificate::from_signatures(signatures, needed) });
+        let certificate = Certificate::from_signatures(signatures, needed);
+        let qc = Arc::new(QuorumCertificate { view, block, certificate });
         out.note(|| Event::CertificateFormed { view, block, voters: qc.certificate.voters().collect() }.into());
         self.learn_certificate(now, &qc, Some(voter), out);
 
         // The leader of the view forwards the QC.
-        if !self.leads(view) {
+        if !self.is_leader_of(view) {
             return;
         }
-        if self.skips(view.next()) {
+        if self.should_skip_view(view.next()) {
             // The next leader would not pass the QC on in time.
             self.broadcast(&Message::Certificate(qc), None, out);
-        } else if let Some(next_leader) = self.leader(view.next())
+        } else if let Some(next_leader) = self.leader_of(view.next())
             && next_leader != self.kernel.id
         {
             out.send(next_leader, Message::Certificate(qc), None);
@@ -98,11 +109,11 @@ impl<R: Rules> HotStuff<R> {
     }
 
     /// The voters from which a vote for `view` has been received.
-    pub(super) fn voters_in(&self, view: Term) -> impl Iterator<Item = NodeId> {
+    pub(super) fn voters_in_view(&self, view: Term) -> impl Iterator<Item = NodeId> {
         self.votes.iter().filter(move |(_, vote)| vote.view == view).map(|(voter, _)| *voter)
     }
 
-    fn voters_for(&self, view: Term, block: Hash256) -> impl Iterator<Item = NodeId> {
+    fn voters_for_block(&self, view: Term, block: Hash256) -> impl Iterator<Item = NodeId> {
         let matching_votes = self.votes.iter().filter(move |(_, vote)| vote.view == view && vote.block == block);
         matching_votes.map(|(voter, _)| *voter)
     }
@@ -112,11 +123,11 @@ impl<R: Rules> HotStuff<R> {
     pub(super) fn learn_certificate(
         &mut self,
         now: Now,
-        certificate: &Arc<QuorumCertificate>,
+        qc: &Arc<QuorumCertificate>,
         from: Option<NodeId>,
         out: &mut Effects,
     ) -> bool {
-        let QuorumCertificate { view, block: hash, .. } = **certificate;
+        let QuorumCertificate { view, block: hash, .. } = **qc;
         if view <= self.high_qc.view {
             return self.tree.contains(&hash);
         }
@@ -127,19 +138,19 @@ impl<R: Rules> HotStuff<R> {
         }
 
         if view > self.newest_qc.view {
-            self.newest_qc = Arc::clone(certificate);
+            self.newest_qc = Arc::clone(qc);
         }
         let Some(block) = self.tree.get(&hash).cloned() else {
             if view <= self.root.view {
-                return self.learn_root(now, certificate, out);
+                return self.learn_root_qc(now, qc, out);
             }
-            self.fetch_block(now, certificate, from, out);
+            self.fetch_block(now, qc, from, out);
             self.enter_view(now, view.next(), ViewReason::Certificate, out);
             return false;
         };
 
-        self.high_qc = Arc::clone(certificate);
-        self.kernel.persist.changed();
+        self.high_qc = Arc::clone(qc);
+        self.kernel.persist.mark_changed();
         out.note(|| Event::HighCertificate { view, block: hash }.into());
         if self.voting.lock_parent_of(&block) {
             let BlockId { view, block } = self.voting.lock;
@@ -154,42 +165,36 @@ impl<R: Rules> HotStuff<R> {
     /// a block if it is on another branch. This matters at the end of an instance: replicas that have committed the
     /// final block stop, while others may have extended a competing branch (a case found by simulation with Byzantine
     /// nodes).
-    pub(super) fn on_certificate(
-        &mut self,
-        now: Now,
-        certificate: &Arc<QuorumCertificate>,
-        from: NodeId,
-        out: &mut Effects,
-    ) {
-        let QuorumCertificate { view, block: hash, .. } = **certificate;
+    pub(super) fn on_certificate(&mut self, now: Now, qc: &Arc<QuorumCertificate>, from: NodeId, out: &mut Effects) {
+        let QuorumCertificate { view, block: hash, .. } = **qc;
         // If signatures do not cover the view, the replica cannot tell which QC is lower.
         if view > self.high_qc.view || !self.on(Rule::HotStuffCertificateNamesView) {
-            self.learn_certificate(now, certificate, Some(from), out);
+            self.learn_certificate(now, qc, Some(from), out);
         } else if let Some(block) = self.tree.get(&hash).cloned() {
             if block.view() == view {
-                self.commit_on_fork(&block, certificate, out);
+                self.commit_on_fork(&block, qc, out);
             }
         } else if self.committed.view < view && view < self.high_qc.view {
-            self.fetch_block(now, certificate, Some(from), out);
+            self.fetch_block(now, qc, Some(from), out);
         }
     }
 
     /// Handles a QC for the tree's root block, whose hash is not included in a snapshot.
-    fn learn_root(&mut self, now: Now, certificate: &Arc<QuorumCertificate>, out: &mut Effects) -> bool {
-        let QuorumCertificate { view, block, .. } = **certificate;
+    fn learn_root_qc(&mut self, now: Now, qc: &Arc<QuorumCertificate>, out: &mut Effects) -> bool {
+        let QuorumCertificate { view, block, .. } = **qc;
         if view < self.root.view || !self.tree.set_root_hash(block) {
             return false;
         }
-        self.set_root_hash();
-        self.high_qc = Arc::clone(certificate);
-        self.kernel.persist.changed();
+        self.copy_root_hash_from_tree();
+        self.high_qc = Arc::clone(qc);
+        self.kernel.persist.mark_changed();
         out.note(|| Event::HighCertificate { view, block }.into());
         self.enter_view(now, view.next(), ViewReason::Certificate, out);
         true
     }
 
     /// Copies the root block's hash from the tree, if it was unknown.
-    pub(super) fn set_root_hash(&mut self) {
+    pub(super) fn copy_root_hash_from_tree(&mut self) {
         if self.root.block.is_none() {
             self.root.block = self.tree.root().block;
             if self.committed.view == self.root.view {

@@ -28,27 +28,27 @@ use super::rounds::{self, Ack};
 use super::{Config, Effects, Hybrid, config};
 
 /// Indexes into the accuser's list of signature domains.
-const ROUNDS: usize = 0;
-const OPENING: usize = 1;
-const BFT: usize = 2;
+const ROUNDS_DOMAIN: usize = 0;
+const OPENING_DOMAIN: usize = 1;
+const PBFT_DOMAIN: usize = 2;
 
 /// Creates the evidence detector of `node`. It is off if a rule is disabled, because honest replicas may then conflict.
-pub(super) fn accuser<R: Rules>(config: &Config<R>, node: NodeId, era: u64) -> Accuser {
+pub(super) fn new_accuser<R: Rules>(config: &Config<R>, node: NodeId, era: u64) -> Accuser {
     let settings = &config.settings.bft;
     let is_enabled = settings.evidence && config.rules.all_on();
     let (initial_timeout, _) = settings.request_timeout;
-    Accuser::new(is_enabled, node, &domains(config, era), settings.limits.request_bytes, initial_timeout)
+    Accuser::new(is_enabled, node, &era_domains(config, era), settings.limits.request_bytes, initial_timeout)
 }
 
-/// The signature domains of `era`, indexed by `ROUNDS`, `OPENING` and `BFT`.
-fn domains<R: Rules>(config: &Config<R>, era: u64) -> [Domain; 3] {
+/// The signature domains of `era`, indexed by `ROUNDS_DOMAIN`, `OPENING_DOMAIN` and `PBFT_DOMAIN`.
+fn era_domains<R: Rules>(config: &Config<R>, era: u64) -> [Domain; 3] {
     [config.rounds_domain(era), config.opening_domain(era), config.pbft_domain(era)]
 }
 
 impl<R: Rules> Hybrid<R> {
     /// The signature domains of this era.
     pub(super) fn domains(&self) -> [Domain; 3] {
-        domains(&self.config, self.era)
+        era_domains(&self.config, self.era)
     }
 
     /// Checks the attestations in a verified message from the current era for conflicts.
@@ -57,14 +57,14 @@ impl<R: Rules> Hybrid<R> {
         let quorum = &self.quorum;
         match message {
             Message::Rounds(message) => {
-                accuser.scan(ROUNDS, |mut take| attestations_in_rounds(message, from, &mut take))
+                accuser.scan(ROUNDS_DOMAIN, |mut visit| attestations_in_rounds(message, from, &mut visit))
             }
-            Message::Stop(stop) => accuser.scan(ROUNDS, |mut take| attestations_in_stop(stop, &mut take)),
+            Message::Stop(stop) => accuser.scan(ROUNDS_DOMAIN, |mut visit| attestations_in_stop(stop, &mut visit)),
             Message::Opening(message) => {
-                accuser.scan(OPENING, |mut take| attestations_in_pbft(message, from, quorum, &mut take));
+                accuser.scan(OPENING_DOMAIN, |mut visit| attestations_in_pbft(message, from, quorum, &mut visit));
             }
             Message::Bft(message) => {
-                accuser.scan(BFT, |mut take| attestations_in_pbft(message, from, quorum, &mut take))
+                accuser.scan(PBFT_DOMAIN, |mut visit| attestations_in_pbft(message, from, quorum, &mut visit))
             }
             Message::Alarms(_)
             | Message::Opened(_)
@@ -80,20 +80,20 @@ impl<R: Rules> Hybrid<R> {
 
     pub(super) fn on_evidence(&mut self, now: Now, from: NodeId, evidence: Arc<Evidence>, out: &mut Effects) {
         if !self.accuser.on_evidence(from, evidence, out) {
-            self.suspect(from, now);
+            self.record_suspicion(from, now);
         }
     }
 
     /// Broadcasts the evidence that is due, and requests a conviction if the current phase can commit one.
-    pub(super) fn accuse(&mut self, now: Now, out: &mut Effects) {
-        let due = self.accuser.take_due_submissions(now.mono, self.signer.as_deref(), out);
-        if due.is_empty() {
+    pub(super) fn submit_due_evidence(&mut self, now: Now, out: &mut Effects) {
+        let submissions = self.accuser.take_due_submissions(now.mono, self.signer.as_deref(), out);
+        if submissions.is_empty() {
             return;
         }
         if self.has_current_evidence() {
-            self.monitor.convict(now.mono);
+            self.monitor.record_conviction(now.mono);
         }
-        for (evidence, request) in due {
+        for (evidence, request) in submissions {
             self.broadcast(&Message::Evidence(evidence), None, out);
             match self.phase() {
                 Phase::Bft => self.step_bft(now, Input::Requests(vec![request]), out),
@@ -110,9 +110,9 @@ impl<R: Rules> Hybrid<R> {
         self.current_evidence().is_some()
     }
 
-    /// The evidence for [`Self::has_current_evidence`].
+    /// Evidence from the current era whose conviction is not yet committed, if any.
     pub(super) fn current_evidence(&self) -> Option<&Arc<Evidence>> {
-        self.accuser.evidence_since(config::instance(self.era, config::ROUNDS_PHASE))
+        self.accuser.evidence_since(config::instance_number(self.era, config::ROUNDS_PHASE))
     }
 
     /// Whether the replica holds evidence from any era whose conviction is not yet committed.
@@ -129,7 +129,7 @@ impl<R: Rules> Hybrid<R> {
             } else if self.conviction_era(culprit).is_none() {
                 self.convicted.push((era, culprit));
                 self.persist_phase(out);
-                self.rounds.exclude(&self.excluded());
+                self.rounds.exclude_from_leading(&self.excluded_leaders());
             }
         }
     }
@@ -138,15 +138,15 @@ impl<R: Rules> Hybrid<R> {
     /// later eras. Has no effect if `node` was already convicted in an older era.
     pub fn convict(&mut self, now: Now, node: NodeId, out: &mut Effects) {
         let conviction_era = self.conviction_era(node);
-        if self.index_of(node).is_none() || conviction_era.is_some_and(|era| era < self.era) {
+        if self.voter_index(node).is_none() || conviction_era.is_some_and(|era| era < self.era) {
             return;
         }
         if conviction_era.is_none() {
             self.convicted.push((self.era, node));
             self.persist_phase(out);
         }
-        self.monitor.convict(now.mono);
-        self.advance(now, out);
+        self.monitor.record_conviction(now.mono);
+        self.advance_phase(now, out);
     }
 
     /// The era in which `node` was convicted, if any.
@@ -155,30 +155,30 @@ impl<R: Rules> Hybrid<R> {
     }
 }
 
-/// Passes each attestation in a verified message to `take`, with its signer.
+/// Passes each attestation in a verified message to `visit`, with its signer.
 pub(crate) fn attestations_in_rounds(
     message: &rounds::Message,
     from: NodeId,
-    take: &mut impl FnMut(NodeId, SignedAttestation),
+    visit: &mut impl FnMut(NodeId, SignedAttestation),
 ) {
     match message {
         rounds::Message::Append(append) => {
-            attestations_in_ack(from, &append.ack, take);
+            attestations_in_ack(from, &append.ack, visit);
             if let Some(prepared) = &append.prepared {
-                attestations_in_acks(&prepared.acks, take);
+                attestations_in_acks(&prepared.acks, visit);
             }
             if let Some(committed) = &append.committed {
-                attestations_in_acks(&committed.acks, take);
+                attestations_in_acks(&committed.acks, visit);
             }
         }
-        rounds::Message::Ack(ack) => attestations_in_ack(from, ack, take),
-        rounds::Message::Vote(vote) => attestations_in_vote(vote, take),
+        rounds::Message::Ack(ack) => attestations_in_ack(from, ack, visit),
+        rounds::Message::Vote(vote) => attestations_in_vote(vote, visit),
         rounds::Message::Lead(proof) => {
             for vote in &proof.votes {
-                attestations_in_vote(vote, take);
+                attestations_in_vote(vote, visit);
             }
         }
-        rounds::Message::Decided(decided) => attestations_in_acks(&decided.committed.acks, take),
+        rounds::Message::Decided(decided) => attestations_in_acks(&decided.committed.acks, visit),
         rounds::Message::Requests(..)
         | rounds::Message::Wishes(_)
         | rounds::Message::Checkpoint(_)
@@ -193,32 +193,32 @@ pub(crate) fn attestations_in_rounds(
 }
 
 /// Like `attestations_in_rounds`, for a stop statement.
-pub(crate) fn attestations_in_stop(stop: &Stop, take: &mut impl FnMut(NodeId, SignedAttestation)) {
+pub(crate) fn attestations_in_stop(stop: &Stop, visit: &mut impl FnMut(NodeId, SignedAttestation)) {
     let stable = stop.stable_mark();
     let prepared = stop.prepared.as_ref().map(|prepared| prepared.mark);
     let attestation = Attestation::Stopped { replica: stop.replica, stable, prepared };
-    take(stop.replica, SignedAttestation { attestation, signature: stop.signature });
+    visit(stop.replica, SignedAttestation { attestation, signature: stop.signature });
     if let Some(prepared) = &stop.prepared {
-        attestations_in_acks(&prepared.acks, take);
+        attestations_in_acks(&prepared.acks, visit);
     }
 }
 
-fn attestations_in_ack(signer: NodeId, ack: &Ack, take: &mut impl FnMut(NodeId, SignedAttestation)) {
+fn attestations_in_ack(signer: NodeId, ack: &Ack, visit: &mut impl FnMut(NodeId, SignedAttestation)) {
     let attestation = Attestation::Acknowledged { mark: ack.mark, named: ack.named };
-    take(signer, SignedAttestation { attestation, signature: ack.signature });
+    visit(signer, SignedAttestation { attestation, signature: ack.signature });
 }
 
-fn attestations_in_acks(acks: &[(NodeId, Ack)], take: &mut impl FnMut(NodeId, SignedAttestation)) {
+fn attestations_in_acks(acks: &[(NodeId, Ack)], visit: &mut impl FnMut(NodeId, SignedAttestation)) {
     for (voter, ack) in acks {
-        attestations_in_ack(*voter, ack, take);
+        attestations_in_ack(*voter, ack, visit);
     }
 }
 
-fn attestations_in_vote(vote: &rounds::Vote, take: &mut impl FnMut(NodeId, SignedAttestation)) {
+fn attestations_in_vote(vote: &rounds::Vote, visit: &mut impl FnMut(NodeId, SignedAttestation)) {
     let prepared = vote.prepared.as_ref().map(|prepared| prepared.mark);
     let attestation = Attestation::VotedIn { term: vote.term, prepared };
-    take(vote.by, SignedAttestation { attestation, signature: vote.signature });
+    visit(vote.by, SignedAttestation { attestation, signature: vote.signature });
     if let Some(prepared) = &vote.prepared {
-        attestations_in_acks(&prepared.acks, take);
+        attestations_in_acks(&prepared.acks, visit);
     }
 }

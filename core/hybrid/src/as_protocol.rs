@@ -11,13 +11,13 @@ use quorumscope_base::usage::BufferUsage;
 use quorumscope_bft::{Bundle, ReplicaEvent};
 use quorumscope_pbft::Pbft;
 
-use super::relay::Part;
-use super::{Config, Effects, HardState, Hybrid, Message, PartEvent, ReplicaStatus};
+use super::relay::InnerProtocol;
+use super::{Config, Effects, HardState, Hybrid, InnerEvent, Message, ReplicaStatus};
 
 impl<R: Rules> Protocol for Hybrid<R> {
     type Message = Message;
     type Hard = HardState;
-    type Event = ReplicaEvent<PartEvent>;
+    type Event = ReplicaEvent<InnerEvent>;
     type Detail = ReplicaStatus;
     type Config = Config<R>;
 
@@ -50,7 +50,7 @@ impl<R: Rules> Protocol for Hybrid<R> {
     }
 
     fn status(&self) -> protocol::Status<ReplicaStatus> {
-        self.node_status(self.replica())
+        self.node_status(self.replica_status())
     }
 
     fn status_summary(&self) -> protocol::Status<ReplicaStatus> {
@@ -59,8 +59,8 @@ impl<R: Rules> Protocol for Hybrid<R> {
 
     fn take_status(&mut self) -> (protocol::Status<ReplicaStatus>, TableExtent) {
         let Some(bft) = &mut self.bft else { return (self.status(), TableExtent::Complete) };
-        let (bft, extent) = quorumscope_pbft::internal::take_replica(bft);
-        (self.node_status(ReplicaStatus { bft: Some(bft), ..self.summary() }), extent)
+        let (bft_status, extent) = quorumscope_pbft::internal::take_replica(bft);
+        (self.node_status(ReplicaStatus { bft: Some(bft_status), ..self.summary() }), extent)
     }
 
     fn disputed_checkpoint(&self) -> Option<LogIndex> {
@@ -71,12 +71,13 @@ impl<R: Rules> Protocol for Hybrid<R> {
     }
 
     fn applies_unsynced(&self) -> bool {
-        // The phase would not do, because one step can apply PBFT's entries and then end PBFT.
+        // The phase alone does not show this, because one step can apply PBFT's entries and then end PBFT.
         self.writes.has_pending_bft_write()
     }
 
     fn may_defer_last_write(&self) -> bool {
-        self.writes.is_last_by(Part::Bft) && self.bft.as_ref().is_some_and(Protocol::may_defer_last_write)
+        self.writes.is_last_write_from(InnerProtocol::Bft)
+            && self.bft.as_ref().is_some_and(Protocol::may_defer_last_write)
     }
 
     fn check_invariants(&self) -> Result<(), &'static str> {

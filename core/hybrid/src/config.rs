@@ -28,7 +28,7 @@ const MAX_OPENING_BYTES: u32 = 1 << 26;
 const OPENING_WINDOW: u32 = 128;
 
 /// The two-round protocol, the opening and PBFT.
-const INSTANCES_PER_ERA: u64 = 3;
+pub(super) const INSTANCES_PER_ERA: u64 = 3;
 
 // The position of each instance within its era.
 pub(super) const ROUNDS_PHASE: u64 = 0;
@@ -78,8 +78,8 @@ impl<R: Rules> Config<R> {
 
     /// Returns the configuration of the two-round protocol in `era`.
     #[must_use]
-    pub fn rounds(&self, era: u64) -> pbft::Config<R> {
-        let settings = pbft::Settings { instance: instance(era, ROUNDS_PHASE), ..self.settings.bft.clone() };
+    pub fn rounds_config(&self, era: u64) -> pbft::Config<R> {
+        let settings = pbft::Settings { instance: instance_number(era, ROUNDS_PHASE), ..self.settings.bft.clone() };
         let mut epoch = self.epoch.clone();
         // Only the first era starts from the epoch's initial state.
         if era != self.first_era()
@@ -99,10 +99,10 @@ impl<R: Rules> Config<R> {
 
     /// Returns the configuration of the opening, the instance that decides PBFT's start history.
     #[must_use]
-    pub fn opening(&self, era: u64) -> pbft::Config<R> {
+    pub fn opening_config(&self, era: u64) -> pbft::Config<R> {
         let limits = Limits { request_bytes: MAX_OPENING_BYTES, bytes: u32::MAX, ..self.settings.bft.limits };
         self.inner_config(pbft::Settings {
-            instance: instance(era, OPENING_PHASE),
+            instance: instance_number(era, OPENING_PHASE),
             max_batch_requests: 1,
             pipeline: 1,
             checkpoint_interval: OPENING_WINDOW / 2,
@@ -115,8 +115,8 @@ impl<R: Rules> Config<R> {
 
     /// Returns the configuration of PBFT in `era`.
     #[must_use]
-    pub fn bft(&self, era: u64) -> pbft::Config<R> {
-        let settings = pbft::Settings { instance: instance(era, PBFT_PHASE), ..self.settings.bft.clone() };
+    pub fn bft_config(&self, era: u64) -> pbft::Config<R> {
+        let settings = pbft::Settings { instance: instance_number(era, PBFT_PHASE), ..self.settings.bft.clone() };
         let mut config = self.inner_config(settings);
         if self.epoch.is_some() && era < MAX_ERA {
             // PBFT can end an epoch, but never starts one, so it has no root.
@@ -129,7 +129,7 @@ impl<R: Rules> Config<R> {
     /// for PBFT.
     #[must_use]
     pub fn domain(&self, era: u64, phase: u64, family: Family) -> Domain {
-        Domain { instance: instance(era, phase), family, ..self.settings.bft.domain() }
+        Domain { instance: instance_number(era, phase), family, ..self.settings.bft.domain() }
     }
 
     /// The signature domain of the two-round protocol in `era`.
@@ -159,6 +159,6 @@ pub(super) fn era_of(instance: u64) -> u64 {
 }
 
 /// The instance number for `phase` (0 to 2) of `era`.
-pub(super) fn instance(era: u64, phase: u64) -> u64 {
+pub(super) fn instance_number(era: u64, phase: u64) -> u64 {
     era.min(MAX_ERA + 1) * INSTANCES_PER_ERA + phase
 }

@@ -46,7 +46,7 @@ impl<R: Rules> Instance for Hybrid<R> {
 
     fn begin(config: &Config<R>, root: &Root, state: Option<&Arc<Snapshot>>, previous: &Self) -> DiskImage<HardState> {
         let era = config.first_era();
-        let stable = Stable::of_epoch(root, &Rounds::domain(&config.rounds(era)));
+        let stable = Stable::from_epoch_root(root, &Rounds::domain(&config.rounds_config(era)));
         let (committed, committed_hash) = match state {
             Some(_) => (stable.proof.checkpoint.sequence, stable.chain),
             None => (Sequence(0), Hash256::ZERO),
@@ -69,7 +69,7 @@ impl<R: Rules> Instance for Hybrid<R> {
     fn take_over_from(&mut self, previous: &Self) {
         self.writes = previous.writes.clone();
         self.writes.discard_pending();
-        self.rounds.resume();
+        self.rounds.mark_log_applied();
         self.rounds.inherit_timeout(previous.timeout());
         self.expiry = previous.expiry;
         self.rounds.set_expiry(previous.expiry);
@@ -99,7 +99,7 @@ impl<R: Rules> Instance for Hybrid<R> {
     fn waiting(&self) -> Vec<Arc<Bundle>> {
         super::era::client_requests(match &self.bft {
             Some(bft) => bft.waiting().cloned().collect(),
-            None => self.rounds.waiting().cloned().collect(),
+            None => self.rounds.pending_bundles().cloned().collect(),
         })
     }
 
@@ -131,7 +131,7 @@ impl<R: Rules> Instance for Hybrid<R> {
     }
 
     fn chunk(&self, chunk: Chunk) -> Message {
-        self.in_era(Message::Rounds(rounds::Message::Chunk(Box::new(chunk))))
+        self.tag_with_era(Message::Rounds(rounds::Message::Chunk(Box::new(chunk))))
     }
 }
 
@@ -145,7 +145,7 @@ impl<R: Rules> Hybrid<R> {
     /// voter.
     pub(super) fn supplies_initial_state(&self, from: NodeId, message: &Message) -> bool {
         let message = if let Message::Later { message, .. } = message { message } else { message };
-        matches!(message, Message::Rounds(rounds::Message::Chunk(_))) && self.rounds.is_source(from)
+        matches!(message, Message::Rounds(rounds::Message::Chunk(_))) && self.rounds.is_initial_state_source(from)
     }
 
     /// Handles an input on a non-voter. The node sends nothing, but tracks completed work, because it may become a
@@ -153,7 +153,7 @@ impl<R: Rules> Hybrid<R> {
     pub(super) fn step_non_voter(&mut self, input: Input<Message>, out: &mut Effects) {
         match input {
             Input::Written(write_id) => drop(self.writes.complete(write_id)),
-            Input::ExpiryAt(at) => self.expiry = at,
+            Input::ExpiryAt(expiry) => self.expiry = expiry,
             Input::Convicted(convictions) => {
                 for conviction in self.accuser.on_convicted(&convictions, out) {
                     self.convicted.push((era_of(conviction.instance), conviction.culprit));

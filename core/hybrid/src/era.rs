@@ -39,6 +39,7 @@ pub(super) struct EraProof {
 }
 
 impl EraProof {
+    /// Orders proofs by era, then by sequence number.
     pub(super) fn rank(&self) -> (u64, Sequence) {
         (self.era, self.stable.proof.checkpoint.sequence)
     }
@@ -111,7 +112,7 @@ impl<R: Rules> Hybrid<R> {
         state: Option<Arc<Snapshot>>,
         out: &mut Effects,
     ) {
-        let waiting: Vec<Arc<Bundle>> = match &self.bft {
+        let pending_requests: Vec<Arc<Bundle>> = match &self.bft {
             Some(bft) => bft.waiting().cloned().collect(),
             None => self.rounds.retire(),
         };
@@ -142,24 +143,24 @@ impl<R: Rules> Hybrid<R> {
 
         self.era = era;
         let timeout = self.timeout();
-        self.rounds = Rounds::recover(&self.config.rounds(era), self.id, &image, now);
+        self.rounds = Rounds::recover(&self.config.rounds_config(era), self.id, &image, now);
         self.rounds.inherit_timeout(timeout);
-        self.rounds.resume();
-        self.rounds.exclude(&self.excluded());
+        self.rounds.mark_log_applied();
+        self.rounds.exclude_from_leading(&self.excluded_leaders());
         self.reset_era(now);
         self.write_era(hard, state, last_index, out);
 
         // Pass the pending work to the new instance.
         self.step_rounds(now, Input::ExpiryAt(self.expiry), out);
-        let waiting = client_requests(waiting);
-        if !waiting.is_empty() {
-            self.step_rounds(now, Input::Requests(waiting), out);
+        let pending_requests = client_requests(pending_requests);
+        if !pending_requests.is_empty() {
+            self.step_rounds(now, Input::Requests(pending_requests), out);
         }
     }
 
     /// Discards the state of the previous era.
     fn reset_era(&mut self, now: Now) {
-        let voters = self.quorum.voters().len();
+        let voter_count = self.quorum.voters().len();
         self.rounds_domain = self.config.rounds_domain(self.era);
         self.opening = None;
         self.opening_decision = None;
@@ -168,12 +169,12 @@ impl<R: Rules> Hybrid<R> {
         self.fallback_checkpoint = None;
         self.next_era = None;
         self.monitor = ThreatMonitor::new(self.config.settings.threat);
-        self.alarms = vec![None; voters];
-        self.stops = vec![None; voters];
-        self.calm_signatures = vec![None; voters];
-        self.final_state_votes = vec![None; voters];
+        self.alarms = vec![None; voter_count];
+        self.stops = vec![None; voter_count];
+        self.calm_signatures = vec![None; voter_count];
+        self.final_state_votes = vec![None; voter_count];
         self.has_proposed_stops = false;
-        self.has_requested_leave = false;
+        self.has_requested_pbft_end = false;
         self.calm_since = now.mono;
         self.poll_at = now.mono;
         self.recovered_evidence = None;
@@ -193,21 +194,24 @@ impl<R: Rules> Hybrid<R> {
         let write_id = self.writes.issue();
         let hard = Some(super::HardState { rounds: Some(Box::new(hard)), ..self.common_hard_state() });
         let compact = state.as_ref().map(|state| state.meta.base());
-        let truncate = compact.filter(|base| base.index < last_index).map(|base| base.index.next());
+        let truncate = match compact {
+            Some(base) if base.index < last_index => Some(base.index.next()),
+            Some(_) | None => None,
+        };
         out.write(|| Write { write_id, hard, truncate, append: Default::default(), snapshot: state, compact });
     }
 
     /// The nodes excluded from leading: those convicted before the current era, so that the leader rotation is fixed
     /// within an era.
-    pub(super) fn excluded(&self) -> Vec<NodeId> {
+    pub(super) fn excluded_leaders(&self) -> Vec<NodeId> {
         self.convicted.iter().filter(|(era, _)| *era < self.era).map(|(_, node)| *node).collect()
     }
 
     /// Applies the rate limit to a message that helps `peer` catch up. Returns whether it may be sent.
     pub(super) fn admit_catch_up(&mut self, now: Now, peer: NodeId) -> bool {
-        let Some(index) = self.index_of(peer) else { return false };
-        let pause = TimeDelta(self.config.settings.bft.retransmit.0 / 2);
-        self.catch_up_limiter.try_acquire(index, self.quorum.voters().len(), now, pause)
+        let Some(index) = self.voter_index(peer) else { return false };
+        let min_interval = TimeDelta(self.config.settings.bft.retransmit.0 / 2);
+        self.catch_up_limiter.try_acquire(index, self.quorum.voters().len(), now, min_interval)
     }
 
     /// Sends the proof of the current era to a peer that is in an older one.
@@ -218,7 +222,7 @@ impl<R: Rules> Hybrid<R> {
         if let Some(proof) = self.bft.as_ref().and_then(|bft| bft.stable_checkpoint()) {
             let stable = pbft::Stable { proof: Arc::clone(proof), gone: true };
             self.send(to, Message::Bft(pbft::Message::Stable(Box::new(stable))), None, out);
-        } else if let Some(stable) = self.rounds.stable() {
+        } else if let Some(stable) = self.rounds.stable_checkpoint() {
             let stable = Box::new((**stable).clone());
             self.send(to, Message::Rounds(rounds::Message::Stable(stable)), None, out);
         }
@@ -226,6 +230,6 @@ impl<R: Rules> Hybrid<R> {
 }
 
 /// Keeps only client requests. A request made by a replica is valid only in the instance in which it was made.
-pub(super) fn client_requests(waiting: Vec<Arc<Bundle>>) -> Vec<Arc<Bundle>> {
-    waiting.into_iter().filter(|bundle| !leave::is_from_replica(bundle)).collect()
+pub(super) fn client_requests(pending_requests: Vec<Arc<Bundle>>) -> Vec<Arc<Bundle>> {
+    pending_requests.into_iter().filter(|bundle| !leave::is_from_replica(bundle)).collect()
 }

@@ -114,20 +114,20 @@ impl<R: Rules> Hybrid<R> {
     /// Marks the current state as already reported. Called on startup.
     pub(super) fn mark_reported(&mut self) {
         let phase = self.phase();
-        let alarms = self.alarmed();
-        let stops = self.received_stops();
+        let alarms = self.alarmed_voters();
+        let stops = self.stopped_voters();
         let has_ended = self.rounds.ended().is_some();
         self.last_report = LastReport { era: self.era, phase, alarms, stops, has_ended, ..LastReport::default() };
     }
 
     /// The replicas that raised an alarm.
-    pub(super) fn alarmed(&self) -> Vec<NodeId> {
+    pub(super) fn alarmed_voters(&self) -> Vec<NodeId> {
         let slots = self.quorum.voters().iter().zip(&self.alarms);
         slots.filter(|(_, alarm)| alarm.is_some()).map(|(voter, _)| *voter).collect()
     }
 
     /// The replicas whose stop statements have arrived.
-    pub(super) fn received_stops(&self) -> Vec<NodeId> {
+    pub(super) fn stopped_voters(&self) -> Vec<NodeId> {
         self.stops.iter().flatten().map(|stop| stop.replica).collect()
     }
 
@@ -143,8 +143,8 @@ impl<R: Rules> Hybrid<R> {
         }
 
         // The remaining events follow the order of the phases.
-        let alarms = self.alarmed();
-        let stops = self.received_stops();
+        let alarms = self.alarmed_voters();
+        let stops = self.stopped_voters();
         let phase = self.phase();
         if alarms.len() > self.last_report.alarms.len() {
             self.note_new_alarms(&alarms, out);
@@ -212,20 +212,20 @@ impl<R: Rules> Hybrid<R> {
             return;
         }
 
-        let worst = if to == Level::None {
+        let worst_peer = if to == Level::None {
             None
         } else {
             self.quorum.voters().iter().copied().find(|peer| self.monitor.level_of(*peer, now.mono) == to)
         };
-        out.note(|| Event::ThreatChanged { from, to, worst }.into());
+        out.note(|| Event::ThreatChanged { from, to, worst: worst_peer }.into());
         self.last_report.level = to;
     }
 
     fn stop_reason(&self, alarms: &[NodeId], stops: &[NodeId]) -> StopReason {
-        let others: Vec<NodeId> = stops.iter().copied().filter(|from| *from != self.id).collect();
+        let stopped_peers: Vec<NodeId> = stops.iter().copied().filter(|from| *from != self.id).collect();
         let includes_honest = |nodes: &[NodeId]| nodes.len() as u64 >= u64::from(self.quorum.one_honest());
-        if includes_honest(&others) && !includes_honest(alarms) {
-            StopReason::OthersStopped(others)
+        if includes_honest(&stopped_peers) && !includes_honest(alarms) {
+            StopReason::OthersStopped(stopped_peers)
         } else if self.opening_decision.is_some() && !includes_honest(alarms) {
             StopReason::Decided
         } else {
@@ -234,18 +234,19 @@ impl<R: Rules> Hybrid<R> {
     }
 
     fn note_opening(&self, out: &mut Effects) {
-        let Some(stops) = self.opening_decision.as_ref().and_then(|opened| self.statements_in(&opened.value)) else {
+        let Some(stops) = self.opening_decision.as_ref().and_then(|decision| self.stop_quorum_in(&decision.value))
+        else {
             return;
         };
         let signers = stops.iter().map(|stop| stop.replica).collect();
-        let history_end = super::history::begin(&stops).prepared.map(|prepared| prepared.mark.rank());
+        let history_end = super::history::compute_start_history(&stops).prepared.map(|prepared| prepared.mark.rank());
         out.note(|| Event::Opened { by: signers, goes_on: history_end }.into());
     }
 }
 
 /// An event of the hybrid protocol or of one of its inner protocols.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum PartEvent {
+pub enum InnerEvent {
     /// An event about the switch between phases.
     Switch(Event),
     /// An event of the two-round protocol.
@@ -256,8 +257,8 @@ pub enum PartEvent {
     Bft(pbft::Event),
 }
 
-impl From<Event> for ReplicaEvent<PartEvent> {
+impl From<Event> for ReplicaEvent<InnerEvent> {
     fn from(event: Event) -> Self {
-        Self::Own(PartEvent::Switch(event))
+        Self::Own(InnerEvent::Switch(event))
     }
 }

@@ -45,9 +45,10 @@ pub struct HardState {
     pub epoch: epoch::HardState,
 }
 
-fn merge<H: Hard>(known: &mut Option<Box<H>>, later: Option<Box<H>>) {
+/// Merges a later write into the hard state of an inner protocol.
+fn merge_inner<H: Hard>(stored: &mut Option<Box<H>>, later: Option<Box<H>>) {
     if let Some(later) = later {
-        known.get_or_insert_default().merge(*later);
+        stored.get_or_insert_default().merge(*later);
     }
 }
 
@@ -61,13 +62,14 @@ impl Hard for HardState {
         self.era = era;
         self.ended = ended;
         self.convicted = convicted;
-        merge(&mut self.rounds, rounds);
+        merge_inner(&mut self.rounds, rounds);
+
         if !alarms.is_empty() {
             self.alarms = alarms;
         }
         self.evidence = evidence.or(self.evidence.take());
-        merge(&mut self.opening, opening);
-        merge(&mut self.bft, bft);
+        merge_inner(&mut self.opening, opening);
+        merge_inner(&mut self.bft, bft);
         self.opened = opened.or(self.opened.take());
         self.begun = begun;
         self.held = held;
@@ -89,20 +91,28 @@ mod tests {
 
     #[test]
     fn write_of_later_era_replaces_previous_state() {
-        let old = HardState { begun: true, held: true, bft: Some(Box::default()), ..HardState::default() };
-        let new = HardState { era: 1, rounds: Some(Box::default()), ..HardState::default() };
-        let mut hard = old.clone();
-        hard.merge(new.clone());
-        assert_eq!(hard, new);
+        let in_pbft = HardState { begun: true, held: true, bft: Some(Box::default()), ..HardState::default() };
+        let next_era = HardState { era: 1, rounds: Some(Box::default()), ..HardState::default() };
+        let mut hard = in_pbft.clone();
+        hard.merge(next_era.clone());
+        assert_eq!(hard, next_era);
+
+        // A write of a later epoch replaces the state too, even within the same era.
         let epoch = epoch::HardState { number: 1, ..epoch::HardState::default() };
-        let begun = HardState { epoch, ..new };
+        let next_epoch = HardState { epoch, ..next_era };
         hard.merge(HardState { era: 1, opening: Some(Box::default()), ..HardState::default() });
-        hard.merge(begun.clone());
-        assert_eq!(hard, begun, "a later epoch changes nothing either");
+        hard.merge(next_epoch.clone());
+        assert_eq!(hard, next_epoch, "a later epoch changes nothing either");
         hard.merge(HardState { era: 2, ..HardState::default() });
-        assert_eq!(hard, HardState { era: 2, epoch: begun.epoch, ..HardState::default() }, "eras do not end an epoch");
-        let mut same = old;
-        same.merge(HardState { ended: Some(Sequence(3)), begun: true, ..HardState::default() });
-        assert_eq!((same.bft, same.ended, same.held), (Some(Box::default()), Some(Sequence(3)), false));
+        assert_eq!(
+            hard,
+            HardState { era: 2, epoch: next_epoch.epoch, ..HardState::default() },
+            "eras do not end an epoch"
+        );
+
+        // A write of the same era keeps the state of the inner protocols.
+        let mut same_era = in_pbft;
+        same_era.merge(HardState { ended: Some(Sequence(3)), begun: true, ..HardState::default() });
+        assert_eq!((same_era.bft, same_era.ended, same_era.held), (Some(Box::default()), Some(Sequence(3)), false));
     }
 }

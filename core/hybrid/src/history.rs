@@ -1,10 +1,10 @@
 //! Computation of the start history: the log prefix from which the next protocol continues.
 //!
 //! A replica that stops an instance reports its stable checkpoint and its highest prepare certificate ([`Stop`]). Every
-//! replica computes the same history from a quorum of these statements. The pure function [`begin`] picks the highest
-//! certificate, by term and then by sequence number. For each committed batch, a quorum stored the prepare certificate
-//! before stopping. Any other quorum therefore contains an honest replica that reports this certificate, or a higher
-//! one that extends it. The uncertified tail is dropped, and clients retry.
+//! replica computes the same history from a quorum of these statements. The pure function [`compute_start_history`]
+//! picks the highest certificate, by term and then by sequence number. For each committed batch, a quorum stored the
+//! prepare certificate before stopping. Any other quorum therefore contains an honest replica that reports this
+//! certificate, or a higher one that extends it. The uncertified tail is dropped, and clients retry.
 //!
 //! Different quorums may yield different histories, but each contains every committed batch. The next protocol
 //! therefore first agrees on which quorum to use.
@@ -89,7 +89,7 @@ impl StartHistory {
 /// Whether the statements are well formed, sorted by replica, and come from a quorum of distinct replicas. Does not
 /// verify signatures.
 #[must_use]
-pub fn is_quorum(stops: &[Arc<Stop>], quorum: &ByzantineQuorum, root: Option<&Stable>) -> bool {
+pub fn is_stop_quorum(stops: &[Arc<Stop>], quorum: &ByzantineQuorum, root: Option<&Stable>) -> bool {
     stops.len() <= quorum.voters().len()
         && stops.is_sorted_by(|a, b| a.replica < b.replica)
         && quorum.is_quorum(stops.iter().map(|stop| stop.replica))
@@ -99,7 +99,7 @@ pub fn is_quorum(stops: &[Arc<Stop>], quorum: &ByzantineQuorum, root: Option<&St
 /// Computes the start history from a quorum of stop statements. Their order does not matter, because two certificates
 /// of equal rank certify the same history.
 #[must_use]
-pub fn begin(stops: &[Arc<Stop>]) -> StartHistory {
+pub fn compute_start_history(stops: &[Arc<Stop>]) -> StartHistory {
     let checkpoints = stops.iter().filter_map(|stop| stop.stable.as_ref());
     let certificates = stops.iter().filter_map(|stop| stop.prepared.as_ref());
     StartHistory {

@@ -45,11 +45,11 @@ use std::sync::Arc;
 
 pub use config::{Config, Settings};
 use era::EraProof;
-pub use event::{Event, PartEvent, StopReason};
+pub use event::{Event, InnerEvent, StopReason};
 pub use hard::HardState;
 use history::Stop;
-pub use leave::{ends_pbft, root};
-pub use message::{Message, Phase, alarm};
+pub use leave::{ends_pbft, era_root_checkpoint};
+pub use message::{Message, Phase, alarm_statement};
 use quorumscope_base::crypto::{Domain, Signature, Signer};
 use quorumscope_base::log::Log;
 use quorumscope_base::membership::Membership;
@@ -63,12 +63,15 @@ use quorumscope_bft::ReplicaEvent;
 use quorumscope_bft::evidence::Evidence;
 use quorumscope_bft::internal::{Accuser, AdaptiveTimeout, RateLimiter};
 use quorumscope_pbft::{self as pbft, Pbft};
-use relay::{Part, WriteMap};
+use relay::{InnerProtocol, WriteMap};
 use rounds::{ChainCheckpoint, Rounds};
 pub use status::ReplicaStatus;
 use threat::ThreatMonitor;
 
-type Effects = protocol::Effects<Message, HardState, ReplicaEvent<PartEvent>>;
+type Effects = protocol::Effects<Message, HardState, ReplicaEvent<InnerEvent>>;
+
+/// The random seed of each PBFT instance. PBFT uses no randomness.
+const UNUSED_SEED: u64 = 0;
 
 /// A replica of the hybrid protocol.
 #[derive(Clone, Debug)]
@@ -107,7 +110,7 @@ pub struct Hybrid<R: Rules = AllOn> {
     calm_signatures: Vec<Option<Signature>>,
     /// The start of this replica's dwell time.
     calm_since: MonoTime,
-    has_requested_leave: bool,
+    has_requested_pbft_end: bool,
     /// Each voter's signature on PBFT's final state, by voter index.
     final_state_votes: Vec<Option<(ChainCheckpoint, Signature)>>,
     /// Proof that a later era has started.
@@ -133,27 +136,43 @@ impl<R: Rules> Hybrid<R> {
     #[must_use]
     pub fn recover(config: &Config<R>, node: NodeId, image: &DiskImage<HardState>, now: Now) -> Self {
         let settings = &config.settings.bft;
-        let members = image.initial_members().cloned().unwrap_or_else(|| Membership::from_voters(settings.voters.clone()));
-        let quorum = ByzantineQuorum::new(&members.voters, !config.rules.on(Rule::HybridQuorum));
+        let members =
+            image.initial_members().cloned().unwrap_or_else(|| Membership::from_voters(settings.voters.clone()));
+        let is_quorum_weakened = !config.rules.on(Rule::HybridQuorum);
+        let quorum = ByzantineQuorum::new(&members.voters, is_quorum_weakened);
         let can_sign = image.format.is_some() && quorum.is_voter(node);
-        let HardState { era, rounds, alarms, evidence, opening, opened, begun, held, bft, ended, convicted, epoch: _ } =
-            image.hard.clone();
+        let HardState {
+            era,
+            rounds,
+            alarms,
+            evidence,
+            opening,
+            opened,
+            begun: has_pbft_started,
+            held: awaits_snapshot,
+            bft,
+            ended,
+            convicted,
+            epoch: _,
+        } = image.hard.clone();
 
         // After PBFT has started, the log belongs to PBFT. The stored snapshot may still belong to the two-round
         // protocol, which serves it to peers.
         let rounds_hard = rounds.map(|hard| *hard).unwrap_or_default();
         let stable_index = rounds_hard.stable.as_ref().map(|stable| stable.proof.checkpoint.index);
+        let snapshot_index = image.snapshot.as_ref().map(|snapshot| snapshot.meta.index);
+        let rounds_owns_snapshot = !has_pbft_started || snapshot_index == stable_index;
         let rounds_image = DiskImage {
             hard: rounds_hard,
             format: image.format.clone(),
             incarnation: image.incarnation,
-            log: if begun { Vec::new() } else { image.log.clone() },
+            log: if has_pbft_started { Vec::new() } else { image.log.clone() },
             base: image.base,
-            snapshot: image.snapshot.clone().filter(|snapshot| !begun || Some(snapshot.meta.index) == stable_index),
+            snapshot: if rounds_owns_snapshot { image.snapshot.clone() } else { None },
         };
 
-        let rounds_config = config.rounds(era);
-        let voters = quorum.voters().len();
+        let rounds_config = config.rounds_config(era);
+        let voter_count = quorum.voters().len();
         let mut replica = Self {
             id: node,
             format: image.format.clone(),
@@ -165,20 +184,20 @@ impl<R: Rules> Hybrid<R> {
             opening: None,
             opening_decision: opened,
             bft: None,
-            awaits_snapshot: held,
+            awaits_snapshot,
             fallback_checkpoint: None,
             monitor: ThreatMonitor::new(config.settings.threat),
-            alarms: vec![None; voters],
-            stops: vec![None; voters],
+            alarms: vec![None; voter_count],
+            stops: vec![None; voter_count],
             has_proposed_stops: false,
-            calm_signatures: vec![None; voters],
+            calm_signatures: vec![None; voter_count],
             calm_since: now.mono,
-            has_requested_leave: false,
-            final_state_votes: vec![None; voters],
+            has_requested_pbft_end: false,
+            final_state_votes: vec![None; voter_count],
             next_era: None,
             convicted,
             recovered_evidence: evidence,
-            accuser: accuse::accuser(config, node, era),
+            accuser: accuse::new_accuser(config, node, era),
             writes: WriteMap::new(image.incarnation),
             poll_at: now.mono + settings.idle_status,
             polled_at: now.mono,
@@ -188,10 +207,10 @@ impl<R: Rules> Hybrid<R> {
             config: Arc::new(config.clone()),
             quorum,
         };
-        replica.rounds.exclude(&replica.excluded());
+        replica.rounds.exclude_from_leading(&replica.excluded_leaders());
 
         // Recover the PBFT instance of the stored phase, if there is one.
-        if begun {
+        if has_pbft_started {
             let image = DiskImage {
                 hard: bft.map(|bft| *bft).unwrap_or_default(),
                 log: image.log.clone(),
@@ -199,8 +218,8 @@ impl<R: Rules> Hybrid<R> {
                 snapshot: image.snapshot.clone(),
                 ..replica.empty_image()
             };
-            let mut bft = Pbft::recover(&replica.config.bft(era), node, &image, 0, now);
-            if held {
+            let mut bft = Pbft::recover(&replica.config.bft_config(era), node, &image, UNUSED_SEED, now);
+            if awaits_snapshot {
                 bft.suspend();
             }
             bft.ends_with(replica.end_predicate(), ended);
@@ -208,9 +227,9 @@ impl<R: Rules> Hybrid<R> {
             replica.rounds.retire();
         } else if replica.opening_decision.is_none() && replica.rounds.has_stopped() {
             let image = DiskImage { hard: opening.map(|hard| *hard).unwrap_or_default(), ..replica.empty_image() };
-            replica.opening = Some(Pbft::recover(&replica.config.opening(era), node, &image, 0, now));
+            replica.opening = Some(Pbft::recover(&replica.config.opening_config(era), node, &image, UNUSED_SEED, now));
             replica.on_alarms(&alarms);
-            if let Some(stop) = replica.rounds.statement() {
+            if let Some(stop) = replica.rounds.stop_statement() {
                 replica.on_stop(&stop);
             }
         }
@@ -242,35 +261,35 @@ impl<R: Rules> Hybrid<R> {
         match input {
             Input::Receive { from, message } => self.receive(now, from, message, out),
             Input::Written(write_id) => {
-                for (part, write_id) in self.writes.complete(write_id) {
-                    match part {
-                        Part::Rounds => self.step_rounds(now, Input::Written(write_id), out),
-                        Part::Opening => self.step_opening(now, Input::Written(write_id), out),
-                        Part::Bft => self.step_bft(now, Input::Written(write_id), out),
+                for (issuer, write_id) in self.writes.complete(write_id) {
+                    match issuer {
+                        InnerProtocol::Rounds => self.step_rounds(now, Input::Written(write_id), out),
+                        InnerProtocol::Opening => self.step_opening(now, Input::Written(write_id), out),
+                        InnerProtocol::Bft => self.step_bft(now, Input::Written(write_id), out),
                     }
                 }
             }
             Input::DeadlineReached => self.on_deadline(now, out),
             Input::Forged { from } => {
-                self.suspect(from, now);
-                self.step_current(now, Input::Forged { from }, out);
+                self.record_suspicion(from, now);
+                self.step_current_protocol(now, Input::Forged { from }, out);
             }
-            Input::ExpiryAt(at) => {
-                self.expiry = at;
-                self.step_current(now, Input::ExpiryAt(at), out);
+            Input::ExpiryAt(expiry) => {
+                self.expiry = expiry;
+                self.step_current_protocol(now, Input::ExpiryAt(expiry), out);
             }
             Input::Convicted(convictions) => self.on_convicted(now, &convictions, out),
-            input => self.step_current(now, input, out),
+            input => self.step_current_protocol(now, input, out),
         }
-        self.accuse(now, out);
-        self.advance(now, out);
+        self.submit_due_evidence(now, out);
+        self.advance_phase(now, out);
     }
 
     fn on_deadline(&mut self, now: Now, out: &mut Effects) {
         let is_due = |deadline: Option<MonoTime>| deadline.is_some_and(|deadline| deadline <= now.mono);
         if !is_due(self.next_deadline()) {
             // The wall clock has jumped, so the current protocol must reschedule the next expiry.
-            return self.step_current(now, Input::DeadlineReached, out);
+            return self.step_current_protocol(now, Input::DeadlineReached, out);
         }
         if self.bft.is_none() && is_due(self.rounds.next_deadline()) {
             self.step_rounds(now, Input::DeadlineReached, out);
@@ -287,7 +306,7 @@ impl<R: Rules> Hybrid<R> {
     }
 
     /// Passes an input to the inner protocol that currently drives the state machine and serves clients.
-    fn step_current(&mut self, now: Now, input: Input<Message>, out: &mut Effects) {
+    fn step_current_protocol(&mut self, now: Now, input: Input<Message>, out: &mut Effects) {
         // Peer messages never reach this point; `receive` routes them.
         if self.bft.is_some() {
             if let Some(input) = input.with_message(|_| None) {
@@ -299,14 +318,22 @@ impl<R: Rules> Hybrid<R> {
     }
 
     fn step_rounds(&mut self, now: Now, input: Input<rounds::Message>, out: &mut Effects) {
-        let mut inner = out.empty_like();
-        self.rounds.step(now, input, &mut inner);
-        self.relay_rounds(inner, out);
+        let mut effects = out.empty_like();
+        self.rounds.step(now, input, &mut effects);
+        self.relay_rounds(effects, out);
     }
 
-    fn relay_rounds(&mut self, inner: rounds::Effects, out: &mut Effects) {
-        let store = |hard: &mut HardState, inner| hard.rounds = Some(Box::new(inner));
-        self.relay(Part::Rounds, inner, self.bft.is_none(), (Message::Rounds, PartEvent::Rounds), &store, out);
+    fn relay_rounds(&mut self, effects: rounds::Effects, out: &mut Effects) {
+        let store_hard = |hard: &mut HardState, inner_hard| hard.rounds = Some(Box::new(inner_hard));
+        let is_current = self.bft.is_none();
+        self.relay_effects(
+            InnerProtocol::Rounds,
+            effects,
+            is_current,
+            (Message::Rounds, InnerEvent::Rounds),
+            &store_hard,
+            out,
+        );
     }
 
     /// Returns the earliest timer deadline. See [`Protocol::next_deadline`](protocol::Protocol::next_deadline).
@@ -322,15 +349,15 @@ impl<R: Rules> Hybrid<R> {
 
     /// Counts a suspicious message from `from`. Ignores convicted nodes and non-voters, which could otherwise keep the
     /// cluster in PBFT forever.
-    fn suspect(&mut self, from: NodeId, now: Now) {
-        if self.index_of(from).is_some() && self.conviction_era(from).is_none() {
-            self.monitor.suspect(from, now.mono);
+    fn record_suspicion(&mut self, from: NodeId, now: Now) {
+        if self.voter_index(from).is_some() && self.conviction_era(from).is_none() {
+            self.monitor.record_suspicion(from, now.mono);
         }
     }
 
     /// Returns the replica's current threat level.
     #[must_use]
-    pub fn threat(&self, now: Now) -> threat::Level {
+    pub fn threat_level(&self, now: Now) -> threat::Level {
         self.monitor.level(now.mono)
     }
 
@@ -356,7 +383,7 @@ impl<R: Rules> Hybrid<R> {
             Phase::Stopped | Phase::Opened => config::OPENING_PHASE,
             Phase::Bft => config::PBFT_PHASE,
         };
-        config::instance(self.era, phase)
+        config::instance_number(self.era, phase)
     }
 
     /// Returns the in-memory log.
@@ -374,12 +401,12 @@ impl<R: Rules> Hybrid<R> {
         self.config.rules.on(rule)
     }
 
-    fn index_of(&self, voter: NodeId) -> Option<usize> {
+    fn voter_index(&self, voter: NodeId) -> Option<usize> {
         self.quorum.voters().binary_search(&voter).ok()
     }
 
     /// Pairs each value in `slots`, which is indexed like the voters, with its voter. Skips empty slots.
-    fn with_voters<T: Copy>(&self, slots: &[Option<T>]) -> Vec<(NodeId, T)> {
+    fn pair_with_voters<T: Copy>(&self, slots: &[Option<T>]) -> Vec<(NodeId, T)> {
         let mut pairs = Vec::new();
         for (voter, slot) in self.quorum.voters().iter().zip(slots) {
             if let Some(value) = slot {
@@ -397,11 +424,11 @@ impl<R: Rules> Hybrid<R> {
 
     /// Sends a message, tagged with the current era.
     fn send(&self, to: NodeId, message: Message, after: Option<WriteId>, out: &mut Effects) {
-        out.send(to, self.in_era(message), after);
+        out.send(to, self.tag_with_era(message), after);
     }
 
     /// Tags a message with the current era.
-    fn in_era(&self, message: Message) -> Message {
+    fn tag_with_era(&self, message: Message) -> Message {
         match self.era {
             0 => message,
             era => Message::Later { era, message: Box::new(message) },

@@ -19,21 +19,21 @@ use super::history::Stop;
 use super::rounds::{self, ChainCheckpoint};
 
 /// The statement type tag of an alarm, in the two-round protocol's signature domain.
-const ALARM: u8 = 5;
+const ALARM_TAG: u8 = 5;
 
 /// The statement that a replica signs at threat level *high* or above.
 #[must_use]
-pub fn alarm(domain: &Domain) -> Statement {
-    Statement::new(domain, ALARM)
+pub fn alarm_statement(domain: &Domain) -> Statement {
+    Statement::new(domain, ALARM_TAG)
 }
 
 /// The statement type tag of a `Calm` statement, in the hybrid signature domain of the PBFT instance.
-const CALM: u8 = 6;
+const CALM_TAG: u8 = 6;
 
 /// The statement that a replica signs once its threat level has stayed below *high* for the dwell time.
 #[must_use]
-pub(super) fn calm(domain: &Domain) -> Statement {
-    Statement::new(domain, CALM)
+pub(super) fn calm_statement(domain: &Domain) -> Statement {
+    Statement::new(domain, CALM_TAG)
 }
 
 /// A replica's phase within its era.
@@ -150,24 +150,26 @@ mod tests {
 
     #[test]
     fn era_envelope_round_trips_and_rejects_nesting() {
-        let later = |message| Message::Later { era: 3, message: Box::new(message) };
+        let in_later_era = |message| Message::Later { era: 3, message: Box::new(message) };
         let signatures = vec![(NodeId(2), Signature([7; 64]))];
         for message in [Message::Alarms(signatures.clone()), Message::InPhase(Phase::Bft), Message::Calm(signatures)] {
-            let bytes = postcard::to_allocvec(&later(message.clone())).expect("bytes");
-            assert_eq!(postcard::from_bytes(&bytes), Ok(later(message)));
+            let bytes = postcard::to_allocvec(&in_later_era(message.clone())).expect("bytes");
+            assert_eq!(postcard::from_bytes(&bytes), Ok(in_later_era(message)));
         }
+
         for era in [0, 3] {
             let inner = Message::InPhase(Phase::Bft);
-            let inner = if era == 0 { inner } else { later(inner) };
+            let inner = if era == 0 { inner } else { in_later_era(inner) };
             let message = Message::InEpoch { epoch: 2, message: Box::new(inner) };
             let bytes = postcard::to_allocvec(&message).expect("bytes");
             assert_eq!(postcard::from_bytes(&bytes), Ok(message.clone()));
-            let text = serde_json::to_string(&message).expect("a text");
-            assert_eq!(serde_json::from_str::<Message>(&text).expect("a message"), message);
+            let json = serde_json::to_string(&message).expect("a text");
+            assert_eq!(serde_json::from_str::<Message>(&json).expect("a message"), message);
             let nested = Message::InEpoch { epoch: 3, message: Box::new(message) };
             assert!(postcard::from_bytes::<Message>(&postcard::to_allocvec(&nested).expect("bytes")).is_err());
         }
-        let nested = postcard::to_allocvec(&later(later(Message::InPhase(Phase::Bft)))).expect("bytes");
+
+        let nested = postcard::to_allocvec(&in_later_era(in_later_era(Message::InPhase(Phase::Bft)))).expect("bytes");
         assert!(postcard::from_bytes::<Message>(&nested).is_err());
     }
 }

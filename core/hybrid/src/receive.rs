@@ -16,7 +16,7 @@ use super::{Effects, Hybrid, Message, rounds};
 impl<R: Rules> Hybrid<R> {
     /// Handles a peer's verified message.
     pub(super) fn receive(&mut self, now: Now, from: NodeId, message: Message, out: &mut Effects) {
-        let may_send = self.index_of(from).is_some() || self.supplies_initial_state(from, &message);
+        let may_send = self.voter_index(from).is_some() || self.supplies_initial_state(from, &message);
         if !may_send || from == self.id {
             return;
         }
@@ -28,7 +28,7 @@ impl<R: Rules> Hybrid<R> {
             Ordering::Less => self.send_era_proof(now, from, out),
             Ordering::Equal => self.receive_in_current_era(now, from, message, out),
             Ordering::Greater if era <= MAX_ERA => self.on_later_era(now, from, era, message, out),
-            Ordering::Greater => self.suspect(from, now),
+            Ordering::Greater => self.record_suspicion(from, now),
         }
     }
 
@@ -49,13 +49,13 @@ impl<R: Rules> Hybrid<R> {
                     self.step_rounds(now, Input::Receive { from, message }, out);
                 }
             }
-            Message::Opening(message) if self.is_admissible(&message) => {
+            Message::Opening(message) if self.is_admissible_in_opening(&message) => {
                 self.step_opening(now, Input::Receive { from, message }, out);
             }
             // An invalid message is suspicious, but the use of a second sequence number is not: the primary may propose
             // the next request before it learns that the first one ended the instance.
             Message::Opening(message) if self.has_valid_stops(&message) => {}
-            Message::Opening(_) | Message::Later { .. } => self.suspect(from, now),
+            Message::Opening(_) | Message::Later { .. } => self.record_suspicion(from, now),
             // `Epochs` handles these.
             Message::InEpoch { .. } | Message::Epoch(_) => {}
             Message::Bft(pbft::Message::Stable(stable)) if self.bft.is_none() => {

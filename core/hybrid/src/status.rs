@@ -45,7 +45,7 @@ impl<R: Rules> Hybrid<R> {
             (Some(bft), _) => bft.view().in_instance(bft.instance()),
             (None, Some(opening)) => opening.view().in_instance(opening.instance()),
             (None, None) if self.opening_decision.is_some() => {
-                Term(0).in_instance(config::instance(self.era, config::OPENING_PHASE))
+                Term(0).in_instance(config::instance_number(self.era, config::OPENING_PHASE))
             }
             (None, None) => self.rounds.term().in_instance(self.rounds.instance()),
         }
@@ -79,9 +79,9 @@ impl<R: Rules> Hybrid<R> {
 
     /// The replica's observable status.
     #[must_use]
-    pub fn replica(&self) -> ReplicaStatus {
+    pub fn replica_status(&self) -> ReplicaStatus {
         ReplicaStatus {
-            rounds: if self.bft.is_none() { Some(self.rounds.replica()) } else { None },
+            rounds: if self.bft.is_none() { Some(self.rounds.replica_status()) } else { None },
             bft: self.bft.as_ref().map(|bft| bft.replica()),
             ..self.summary()
         }
@@ -93,8 +93,8 @@ impl<R: Rules> Hybrid<R> {
             phase: self.phase(),
             threat: self.last_report.level,
             signs: self.last_report.suspicions.clone(),
-            alarms: self.alarmed(),
-            stops: self.received_stops(),
+            alarms: self.alarmed_voters(),
+            stops: self.stopped_voters(),
             rounds: if self.bft.is_none() { Some(self.rounds.summary()) } else { None },
             bft: self.bft.as_ref().map(|bft| bft.summary()),
             convictions: self.accuser.convictions().to_vec(),

@@ -2,7 +2,7 @@
 //!
 //! A replica at threat level *high* raises an alarm. A replica stops when it sees f+1 alarms or f+1 stop statements. It
 //! then proposes a quorum of stop statements to the *opening*, a PBFT instance that only decides which quorum to use.
-//! Every replica computes the start history from that quorum ([`history::begin`](super::history::begin)), fetches any
+//! Every replica computes the start history from that quorum ([`compute_start_history`]), fetches any
 //! missing links, executes them, and starts PBFT. Pending requests move to PBFT.
 //!
 //! Any peer can help a lagging replica, because alarms, stop statements, decisions and snapshots are
@@ -10,7 +10,7 @@
 
 use std::sync::Arc;
 
-use quorumscope_base::crypto::Signature;
+use quorumscope_base::crypto::{Signature, Signer};
 use quorumscope_base::entry::{DurabilityClass, Proposal, Tags};
 use quorumscope_base::protocol::{Input, Protocol as _};
 use quorumscope_base::quorum::ByzantineQuorum;
@@ -22,29 +22,29 @@ use quorumscope_bft::{Bundle, request};
 use quorumscope_pbft::{self as pbft, Pbft};
 
 use super::era::client_requests;
-use super::history::{StartHistory, Stop, begin, is_quorum};
-use super::message::{Message, Phase, alarm};
-use super::relay::Part;
+use super::history::{StartHistory, Stop, compute_start_history, is_stop_quorum};
+use super::message::{Message, Phase, alarm_statement};
+use super::relay::InnerProtocol;
 use super::rounds::Stable;
 use super::threat::Level;
-use super::{Effects, Hybrid, PartEvent};
+use super::{Effects, Hybrid, InnerEvent, UNUSED_SEED};
 
 /// The only sequence number that the opening decides.
 const OPENING_SEQUENCE: Sequence = Sequence(1);
 
 /// The stop statements in a value proposed to the opening instance, if they form a valid quorum.
-pub(super) fn statements(
+pub(super) fn decode_stop_quorum(
     value: &pbft::Value,
     quorum: &ByzantineQuorum,
     root: Option<&Stable>,
 ) -> Option<Vec<Arc<Stop>>> {
     let [bundle] = value.batch().bundles() else { return None };
-    let stops = decode(bundle)?;
-    if is_quorum(&stops, quorum, root) { Some(stops) } else { None }
+    let stops = decode_stops(bundle)?;
+    if is_stop_quorum(&stops, quorum, root) { Some(stops) } else { None }
 }
 
 /// Decodes the stop statements in a bundle, without validating them.
-pub(super) fn decode(bundle: &Bundle) -> Option<Vec<Arc<Stop>>> {
+pub(super) fn decode_stops(bundle: &Bundle) -> Option<Vec<Arc<Stop>>> {
     let [proposal] = bundle.proposals() else { return None };
     if !request::is_node(proposal.client) || submission::is_evidence(&proposal.payload) {
         return None;
@@ -54,18 +54,18 @@ pub(super) fn decode(bundle: &Bundle) -> Option<Vec<Arc<Stop>>> {
 
 impl<R: Rules> Hybrid<R> {
     /// Performs all phase transitions that are currently possible.
-    pub(super) fn advance(&mut self, now: Now, out: &mut Effects) {
+    pub(super) fn advance_phase(&mut self, now: Now, out: &mut Effects) {
         self.check_threat(now, out);
         let old_phase = self.phase();
         if old_phase == Phase::Rounds && self.should_stop() {
-            self.stop(now, out);
+            self.stop_rounds(now, out);
         }
         if self.phase() == Phase::Stopped {
             self.propose_stops(now, out);
-            self.take_decision(out);
+            self.take_opening_decision(out);
         }
         if self.phase() == Phase::Opened {
-            self.conclude(now, out);
+            self.execute_start_history(now, out);
         }
         if self.phase() == Phase::Bft {
             self.advance_return(now, out);
@@ -84,16 +84,16 @@ impl<R: Rules> Hybrid<R> {
         }
         self.monitor.on_stalled_terms(self.rounds.stalled_terms(), now.mono);
         let Some(signer) = self.signer.clone() else { return };
-        let Some(index) = self.index_of(self.id) else { return };
-        let is_new = self.alarms.get(index).is_some_and(Option::is_none);
-        if is_new && self.monitor.level(now.mono) >= Level::High {
-            self.alarms[index] = Some(signer.sign(&alarm(&self.rounds_domain)));
+        let Some(index) = self.voter_index(self.id) else { return };
+        let has_no_alarm = self.alarms.get(index).is_some_and(Option::is_none);
+        if has_no_alarm && self.monitor.level(now.mono) >= Level::High {
+            self.alarms[index] = Some(signer.sign(&alarm_statement(&self.rounds_domain)));
             self.broadcast_alarms(out);
         }
     }
 
     fn broadcast_alarms(&self, out: &mut Effects) {
-        let alarms = self.with_voters(&self.alarms);
+        let alarms = self.pair_with_voters(&self.alarms);
         if !alarms.is_empty() {
             self.broadcast(&Message::Alarms(alarms), None, out);
         }
@@ -102,7 +102,7 @@ impl<R: Rules> Hybrid<R> {
     /// Records the alarms of voters.
     pub(super) fn on_alarms(&mut self, alarms: &[(NodeId, Signature)]) {
         for &(signer, signature) in alarms {
-            if let Some(index) = self.index_of(signer) {
+            if let Some(index) = self.voter_index(signer) {
                 self.alarms[index] = Some(signature);
             }
         }
@@ -110,7 +110,7 @@ impl<R: Rules> Hybrid<R> {
 
     /// Records a voter's first well-formed stop statement.
     pub(super) fn on_stop(&mut self, stop: &Arc<Stop>) {
-        let Some(index) = self.index_of(stop.replica) else { return };
+        let Some(index) = self.voter_index(stop.replica) else { return };
         if self.stops[index].is_none() && stop.is_well_formed(&self.quorum, self.rounds.epoch_root()) {
             self.stops[index] = Some(Arc::clone(stop));
         }
@@ -120,36 +120,44 @@ impl<R: Rules> Hybrid<R> {
     /// behaviour in this era.
     fn should_stop(&self) -> bool {
         let needed = if self.on(Rule::HybridAlarmsOfSeveral) { self.quorum.one_honest() as usize } else { 1 };
-        let alarms = self.alarms.iter().flatten().count();
-        let stops = self.stops.iter().flatten().count();
-        alarms >= needed || stops >= needed || self.opening_decision.is_some() || self.has_current_evidence()
+        let alarm_count = self.alarms.iter().flatten().count();
+        let stop_count = self.stops.iter().flatten().count();
+        alarm_count >= needed || stop_count >= needed || self.opening_decision.is_some() || self.has_current_evidence()
     }
 
     /// Permanently stops this two-round instance. The stop statement is durable before it is sent.
-    fn stop(&mut self, now: Now, out: &mut Effects) {
+    fn stop_rounds(&mut self, now: Now, out: &mut Effects) {
         self.broadcast_alarms(out);
-        let mut inner = out.empty_like();
-        self.rounds.stop(now, &mut inner);
-        let alarms = self.with_voters(&self.alarms);
+        let mut effects = out.empty_like();
+        self.rounds.stop(now, &mut effects);
+        let alarms = self.pair_with_voters(&self.alarms);
         let evidence = self.current_evidence().cloned();
         // The write that stores the stop also stores its causes.
-        let store = |hard: &mut super::HardState, inner| {
-            hard.rounds = Some(Box::new(inner));
+        let store_hard = |hard: &mut super::HardState, inner_hard| {
+            hard.rounds = Some(Box::new(inner_hard));
             hard.alarms.clone_from(&alarms);
             hard.evidence.clone_from(&evidence);
         };
-        self.relay(Part::Rounds, inner, true, (Message::Rounds, PartEvent::Rounds), &store, out);
+        let is_current = true;
+        self.relay_effects(
+            InnerProtocol::Rounds,
+            effects,
+            is_current,
+            (Message::Rounds, InnerEvent::Rounds),
+            &store_hard,
+            out,
+        );
         self.begin_opening(now, out);
     }
 
     /// Broadcasts this replica's stop statement and starts the opening instance, which decides which statements to use.
     pub(super) fn begin_opening(&mut self, now: Now, out: &mut Effects) {
-        let Some(stop) = self.rounds.statement() else { return };
+        let Some(stop) = self.rounds.stop_statement() else { return };
         self.on_stop(&stop);
         self.broadcast(&Message::Stop(stop), self.stop_barrier(), out);
         if self.opening_decision.is_none() && self.opening.is_none() {
             let image = self.empty_image();
-            let mut opening = Pbft::recover(&self.config.opening(self.era), self.id, &image, 0, now);
+            let mut opening = Pbft::recover(&self.config.opening_config(self.era), self.id, &image, UNUSED_SEED, now);
             pbft::internal::inherit_timeout(&mut opening, self.timeout());
             self.opening = Some(opening);
         }
@@ -163,31 +171,35 @@ impl<R: Rules> Hybrid<R> {
         let Some(signer) = self.signer.clone() else { return };
         let mut stops: Vec<Arc<Stop>> = self.stops.iter().flatten().cloned().collect();
         stops.truncate(self.quorum.needed() as usize);
-        if !is_quorum(&stops, &self.quorum, self.rounds.epoch_root()) {
+        if !is_stop_quorum(&stops, &self.quorum, self.rounds.epoch_root()) {
             return;
         }
 
         let Ok(payload) = postcard::to_allocvec(&stops) else { return };
-        let client = request::client_of(self.id);
-        let number = RequestNumber(1);
-        let proposal =
-            Proposal { client, number, class: DurabilityClass::Critical, tags: Tags::new(), payload: payload.into() };
-        let cluster = self.config.settings.bft.cluster;
-        let bundle = Bundle::signed(cluster, core::iter::once(proposal).collect(), &*signer);
+        let bundle = self.sign_own_request(RequestNumber(1), payload, &*signer);
         self.has_proposed_stops = true;
         self.step_opening(now, Input::Requests(vec![Arc::new(bundle)]), out);
     }
 
-    fn take_decision(&mut self, out: &mut Effects) {
+    /// Signs a request that this replica makes in its own name.
+    pub(super) fn sign_own_request(&self, number: RequestNumber, payload: Vec<u8>, signer: &dyn Signer) -> Bundle {
+        let client = request::client_of(self.id);
+        let proposal =
+            Proposal { client, number, class: DurabilityClass::Critical, tags: Tags::new(), payload: payload.into() };
+        Bundle::signed(self.config.settings.bft.cluster, core::iter::once(proposal).collect(), signer)
+    }
+
+    /// Stores the opening's decision once the opening has committed it.
+    fn take_opening_decision(&mut self, out: &mut Effects) {
         if let Some(opening) = &self.opening
             && let Some(decision) = opening.committed(OPENING_SEQUENCE)
         {
-            self.store_decision(Arc::new(decision), out);
+            self.store_opening_decision(Arc::new(decision), out);
         }
     }
 
     /// Stores the opening's decision.
-    fn store_decision(&mut self, decision: Arc<pbft::Committed>, out: &mut Effects) {
+    fn store_opening_decision(&mut self, decision: Arc<pbft::Committed>, out: &mut Effects) {
         self.opening_decision = Some(decision);
         self.opening = None;
         self.persist_phase(out);
@@ -195,43 +207,44 @@ impl<R: Rules> Hybrid<R> {
 
     /// Handles the opening's decision, which a peer sends with its proof.
     pub(super) fn on_opened(&mut self, now: Now, decision: pbft::Committed, out: &mut Effects) {
-        let subject = decision.proof.subject;
-        let is_proven = subject.sequence == OPENING_SEQUENCE
-            && subject.hash == decision.value.hash()
+        let target = decision.proof.subject;
+        let is_proven = target.sequence == OPENING_SEQUENCE
+            && target.hash == decision.value.hash()
             && decision.proof.certificate.is_quorum(&self.quorum)
-            && self.statements_in(&decision.value).is_some();
+            && self.stop_quorum_in(&decision.value).is_some();
         if self.opening_decision.is_some() || !is_proven {
             return;
         }
         if self.phase() == Phase::Rounds {
-            self.stop(now, out);
+            self.stop_rounds(now, out);
         }
-        self.store_decision(Arc::new(decision), out);
+        self.store_opening_decision(Arc::new(decision), out);
     }
 
     /// The stop statements in a value proposed to the opening instance, if they form a valid quorum.
-    pub(super) fn statements_in(&self, value: &pbft::Value) -> Option<Vec<Arc<Stop>>> {
-        statements(value, &self.quorum, self.rounds.epoch_root())
+    pub(super) fn stop_quorum_in(&self, value: &pbft::Value) -> Option<Vec<Arc<Stop>>> {
+        decode_stop_quorum(value, &self.quorum, self.rounds.epoch_root())
     }
 
     fn start_history(&self) -> Option<StartHistory> {
         let decision = self.opening_decision.as_ref()?;
-        let stops = self.statements_in(&decision.value)?;
-        Some(begin(&stops))
+        let stops = self.stop_quorum_in(&decision.value)?;
+        Some(compute_start_history(&stops))
     }
 
     /// Executes the available part of the start history. Starts PBFT once all of it is applied.
-    fn conclude(&mut self, now: Now, out: &mut Effects) {
+    fn execute_start_history(&mut self, now: Now, out: &mut Effects) {
         let Some(history) = self.start_history() else { return };
         let end = history.prepared.as_ref().map(|prepared| prepared.mark);
-        let mut inner = out.empty_like();
-        self.rounds.conclude(now, end, &mut inner);
-        self.relay_rounds(inner, out);
+        let mut effects = out.empty_like();
+        self.rounds.execute_final_history(now, end, &mut effects);
+        self.relay_rounds(effects, out);
+
         if !self.rounds.is_idle() || self.rounds.ended().is_some() {
             // If the epoch has ended, skip PBFT: the next epoch starts with the two-round protocol.
             return;
         }
-        if self.rounds.has_concluded(end) {
+        if self.rounds.has_executed_final_history(end) {
             self.begin_bft(now, out);
         } else if let Some((from, stable)) = self.fallback_checkpoint.take() {
             // All peers have pruned the missing links. Start from a later snapshot, and execute nothing until it
@@ -251,19 +264,20 @@ impl<R: Rules> Hybrid<R> {
             snapshot: self.rounds.newest_snapshot().cloned(),
             ..self.empty_image()
         };
-        let last = log.last_index();
-        let mut bft = Pbft::recover(&self.config.bft(self.era), self.id, &image, 0, now);
+        let last_index = log.last_index();
+
+        let mut bft = Pbft::recover(&self.config.bft_config(self.era), self.id, &image, UNUSED_SEED, now);
         pbft::internal::inherit_timeout(&mut bft, self.timeout());
-        bft.resume(last, self.awaits_snapshot);
+        bft.resume(last_index, self.awaits_snapshot);
         bft.ends_with(self.end_predicate(), None);
         self.bft = Some(bft);
         self.calm_since = now.mono;
 
-        let waiting = client_requests(self.rounds.retire());
+        let pending_requests = client_requests(self.rounds.retire());
         self.persist_phase(out);
         self.step_bft(now, Input::ExpiryAt(self.expiry), out);
-        if !waiting.is_empty() {
-            self.step_bft(now, Input::Requests(waiting), out);
+        if !pending_requests.is_empty() {
+            self.step_bft(now, Input::Requests(pending_requests), out);
         }
     }
 
@@ -272,7 +286,7 @@ impl<R: Rules> Hybrid<R> {
         self.skip_to_era(now, out);
         let phase = self.phase();
         let settings = &self.config.settings.bft;
-        let is_waiting = matches!(phase, Phase::Stopped | Phase::Opened) || self.is_leaving();
+        let is_waiting = matches!(phase, Phase::Stopped | Phase::Opened) || self.has_pbft_ended();
         let interval = if is_waiting { settings.retransmit } else { settings.idle_status };
         self.polled_at = now.mono;
         self.poll_at = now.mono + interval;
@@ -282,7 +296,7 @@ impl<R: Rules> Hybrid<R> {
             Phase::Rounds => self.broadcast_alarms(out),
             Phase::Stopped => {
                 self.broadcast_alarms(out);
-                if let Some(stop) = self.rounds.statement() {
+                if let Some(stop) = self.rounds.stop_statement() {
                     self.broadcast(&Message::Stop(stop), self.stop_barrier(), out);
                 }
                 if let Some(evidence) = &self.recovered_evidence {
@@ -291,8 +305,8 @@ impl<R: Rules> Hybrid<R> {
             }
             Phase::Opened => {}
             Phase::Bft => {
-                self.broadcast_calm(out);
-                self.request_leave(now, out);
+                self.broadcast_calm_statements(out);
+                self.request_pbft_end(now, out);
                 self.broadcast_final_state_vote(out);
             }
         }
@@ -326,7 +340,7 @@ impl<R: Rules> Hybrid<R> {
 
     /// Whether a message may be delivered to the opening instance, which prepares only a quorum of stop statements and
     /// only at sequence number 1.
-    pub(super) fn is_admissible(&self, message: &pbft::Message) -> bool {
+    pub(super) fn is_admissible_in_opening(&self, message: &pbft::Message) -> bool {
         if !self.on(Rule::HybridOpeningHoldsStatements) {
             return true;
         }
@@ -338,33 +352,43 @@ impl<R: Rules> Hybrid<R> {
     pub(super) fn has_valid_stops(&self, message: &pbft::Message) -> bool {
         if let pbft::Message::Requests(relayed) = message {
             let root = self.rounds.epoch_root();
-            let has_quorum =
-                |bundle: &Arc<Bundle>| decode(bundle).is_some_and(|stops| is_quorum(&stops, &self.quorum, root));
+            let has_quorum = |bundle: &Arc<Bundle>| {
+                decode_stops(bundle).is_some_and(|stops| is_stop_quorum(&stops, &self.quorum, root))
+            };
             return relayed.bundles.iter().all(has_quorum);
         }
         // Membership is fixed within an instance, so no honest replica sends epoch messages to the opening.
         if matches!(message, pbft::Message::Later { .. } | pbft::Message::Epoch(_)) {
             return false;
         }
-        message.value().is_none_or(|(_, value)| self.statements_in(value).is_some())
+        message.value().is_none_or(|(_, value)| self.stop_quorum_in(value).is_some())
     }
 
     pub(super) fn step_opening(&mut self, now: Now, input: Input<pbft::Message>, out: &mut Effects) {
         let Some(opening) = &mut self.opening else { return };
-        let mut inner = out.empty_like();
-        self.rounds.with_budget(opening, |opening| opening.step(now, input, &mut inner));
-        let store = |hard: &mut super::HardState, inner| hard.opening = Some(Box::new(inner));
-        self.relay(Part::Opening, inner, false, (Message::Opening, PartEvent::Opening), &store, out);
+        let mut effects = out.empty_like();
+        self.rounds.with_budget(opening, |opening| opening.step(now, input, &mut effects));
+        let store_hard = |hard: &mut super::HardState, inner_hard| hard.opening = Some(Box::new(inner_hard));
+        let is_current = false;
+        self.relay_effects(
+            InnerProtocol::Opening,
+            effects,
+            is_current,
+            (Message::Opening, InnerEvent::Opening),
+            &store_hard,
+            out,
+        );
     }
 
     pub(super) fn step_bft(&mut self, now: Now, input: Input<pbft::Message>, out: &mut Effects) {
         let Some(bft) = &mut self.bft else { return };
-        let mut inner = out.empty_like();
-        self.rounds.with_budget(bft, |bft| bft.step(now, input, &mut inner));
+        let mut effects = out.empty_like();
+        self.rounds.with_budget(bft, |bft| bft.step(now, input, &mut effects));
         if bft.executed() > Sequence(0) {
             self.awaits_snapshot = false;
         }
-        let store = |hard: &mut super::HardState, inner| hard.bft = Some(Box::new(inner));
-        self.relay(Part::Bft, inner, true, (Message::Bft, PartEvent::Bft), &store, out);
+        let store_hard = |hard: &mut super::HardState, inner_hard| hard.bft = Some(Box::new(inner_hard));
+        let is_current = true;
+        self.relay_effects(InnerProtocol::Bft, effects, is_current, (Message::Bft, InnerEvent::Bft), &store_hard, out);
     }
 }

@@ -9,7 +9,18 @@ use quorumscope_bft::testing::{EpochProtocol, Promise, TestKeys, TestProtocol, T
 use quorumscope_pbft::Pbft;
 use quorumscope_pbft::testing::pbft_settings;
 
-use super::{Config, Hybrid, Message, PartEvent, Settings, rounds, threat};
+use super::{Config, Hybrid, InnerEvent, Message, Settings, rounds, threat};
+
+// The first element of a promise's key gives the kind of promise.
+pub(crate) const ACK_PROMISE: u64 = 1;
+pub(crate) const VOTE_PROMISE: u64 = 2;
+const FINAL_STATE_PROMISE: u64 = 6;
+pub(crate) const STOP_PROMISE: u64 = 7;
+
+// Scopes keep the promises of different instances apart.
+const OPENING_SCOPE: u64 = 1;
+const PBFT_SCOPE: u64 = 2;
+const ERA_SCOPE_BASE: u64 = 1_000;
 
 /// Threat settings with which the hybrid protocol switches back to two rounds within about two seconds.
 pub const SHORT_DWELL: threat::Settings = threat::Settings {
@@ -24,7 +35,7 @@ pub fn hybrid_config(bft: TestSettings, threat: threat::Settings, rules: Switche
 }
 
 impl TestProtocol for Hybrid<Switches> {
-    type OwnEvent = PartEvent;
+    type OwnEvent = InnerEvent;
 
     fn config(settings: TestSettings, rules: Switches) -> Self::Config {
         hybrid_config(settings, threat::Settings::default(), rules)
@@ -33,14 +44,14 @@ impl TestProtocol for Hybrid<Switches> {
     fn promise(message: &Message) -> Option<Promise> {
         match message {
             Message::Rounds(message) => rounds_promise(message),
-            Message::Opening(message) => Some(scoped_promise(1, Pbft::promise(message)?)),
-            Message::Bft(message) => Some(scoped_promise(2, Pbft::promise(message)?)),
+            Message::Opening(message) => Some(scoped_promise(OPENING_SCOPE, Pbft::promise(message)?)),
+            Message::Bft(message) => Some(scoped_promise(PBFT_SCOPE, Pbft::promise(message)?)),
             Message::Root(vote) => {
                 let (state, _) = &**vote;
-                Some((vec![6], state.chain))
+                Some((vec![FINAL_STATE_PROMISE], state.chain))
             }
-            Message::Stop(stop) => Some((vec![7, u64::from(stop.replica.0)], hash_of(&**stop))),
-            Message::Later { era, message } => Some(scoped_promise(1_000 + era, Self::promise(message)?)),
+            Message::Stop(stop) => Some((vec![STOP_PROMISE, u64::from(stop.replica.0)], hash_of(&**stop))),
+            Message::Later { era, message } => Some(scoped_promise(ERA_SCOPE_BASE + era, Self::promise(message)?)),
             _ => None,
         }
     }
@@ -57,13 +68,13 @@ impl EpochProtocol for Hybrid<Switches> {
 
 /// [`TestProtocol::promise`] for a message of the two-round protocol.
 pub(crate) fn rounds_promise(message: &rounds::Message) -> Option<Promise> {
-    let acknowledged = |mark: rounds::Mark| (vec![1, mark.term.0, mark.sequence.0], mark.hash);
+    let ack_promise = |mark: rounds::Mark| (vec![ACK_PROMISE, mark.term.0, mark.sequence.0], mark.hash);
     match message {
-        rounds::Message::Append(append) => Some(acknowledged(append.ack.mark)),
-        rounds::Message::Ack(ack) => Some(acknowledged(ack.mark)),
+        rounds::Message::Append(append) => Some(ack_promise(append.ack.mark)),
+        rounds::Message::Ack(ack) => Some(ack_promise(ack.mark)),
         rounds::Message::Vote(vote) => {
             let prepared_hash = vote.prepared.as_ref().map_or(Hash256::ZERO, |prepared| prepared.mark.hash);
-            Some((vec![2, vote.term.0], prepared_hash))
+            Some((vec![VOTE_PROMISE, vote.term.0], prepared_hash))
         }
         _ => None,
     }

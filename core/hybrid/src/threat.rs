@@ -53,7 +53,7 @@ const MAX_DOUBLINGS: u64 = 32;
 impl Level {
     /// Returns the level for `suspicions` suspicious messages from one peer.
     #[must_use]
-    pub fn of(suspicions: u64) -> Self {
+    pub fn from_suspicions(suspicions: u64) -> Self {
         match suspicions {
             0 => Self::None,
             LOW_THRESHOLD..MEDIUM_THRESHOLD => Self::Low,
@@ -88,11 +88,11 @@ impl Default for Settings {
 }
 
 impl Settings {
-    /// Returns the dwell time after `returns` returns to the two-round protocol. `grows` is the value of the rule
-    /// `hybrid.dwell-doubles`.
+    /// Returns the dwell time after `return_count` returns to the two-round protocol. `is_doubling` is the value of the
+    /// rule `hybrid.dwell-doubles`.
     #[must_use]
-    pub fn dwell_after(&self, returns: u64, grows: bool) -> TimeDelta {
-        let doublings = if grows { returns.min(MAX_DOUBLINGS) } else { 0 };
+    pub fn dwell_after(&self, return_count: u64, is_doubling: bool) -> TimeDelta {
+        let doublings = if is_doubling { return_count.min(MAX_DOUBLINGS) } else { 0 };
         let doubled = TimeDelta(self.dwell.0.saturating_mul(1 << doublings));
         let cap = self.longest_dwell.max(self.dwell);
         doubled.min(cap)
@@ -110,18 +110,22 @@ struct PeerCount {
     peer: NodeId,
     suspicions: u64,
     /// The time up to which the decay is applied.
-    since: MonoTime,
+    decayed_until: MonoTime,
 }
 
 impl PeerCount {
     /// The count after applying the decay up to `now`.
-    fn decayed(self, now: MonoTime, settings: &Settings) -> Self {
+    fn decayed_to(self, now: MonoTime, settings: &Settings) -> Self {
         let interval_us = settings.decay_interval_us();
-        let intervals = (now - self.since).0 / interval_us;
+        let intervals = (now - self.decayed_until).0 / interval_us;
         if intervals >= self.suspicions {
-            return Self { suspicions: 0, since: now, ..self };
+            return Self { suspicions: 0, decayed_until: now, ..self };
         }
-        Self { suspicions: self.suspicions - intervals, since: self.since + TimeDelta(intervals * interval_us), ..self }
+        Self {
+            suspicions: self.suspicions - intervals,
+            decayed_until: self.decayed_until + TimeDelta(intervals * interval_us),
+            ..self
+        }
     }
 }
 
@@ -144,19 +148,19 @@ impl ThreatMonitor {
     }
 
     /// Counts a forged signature or a malformed message from this authenticated peer.
-    pub fn suspect(&mut self, peer: NodeId, now: MonoTime) {
+    pub fn record_suspicion(&mut self, peer: NodeId, now: MonoTime) {
         let settings = self.settings;
         match self.counts.iter_mut().find(|count| count.peer == peer) {
             Some(count) => {
-                *count = count.decayed(now, &settings);
+                *count = count.decayed_to(now, &settings);
                 count.suspicions = (count.suspicions + 1).min(MAX_COUNT);
             }
-            None => self.counts.push(PeerCount { peer, suspicions: 1, since: now }),
+            None => self.counts.push(PeerCount { peer, suspicions: 1, decayed_until: now }),
         }
     }
 
     /// Records a conviction, which makes the level *critical* for one window.
-    pub fn convict(&mut self, now: MonoTime) {
+    pub fn record_conviction(&mut self, now: MonoTime) {
         self.convicted_at = Some(now);
     }
 
@@ -169,7 +173,8 @@ impl ThreatMonitor {
 
     /// Returns each peer's current count of suspicious messages, omitting counts of zero.
     pub fn suspicions(&self, now: MonoTime) -> impl Iterator<Item = (NodeId, u64)> {
-        let counts = self.counts.iter().map(move |count| (count.peer, count.decayed(now, &self.settings).suspicions));
+        let counts =
+            self.counts.iter().map(move |count| (count.peer, count.decayed_to(now, &self.settings).suspicions));
         counts.filter(|(_, suspicions)| *suspicions > 0)
     }
 
@@ -177,24 +182,24 @@ impl ThreatMonitor {
     #[must_use]
     pub fn level_of(&self, peer: NodeId, now: MonoTime) -> Level {
         let count = self.counts.iter().find(|count| count.peer == peer);
-        count.map_or(Level::None, |count| Level::of(count.decayed(now, &self.settings).suspicions))
+        count.map_or(Level::None, |count| Level::from_suspicions(count.decayed_to(now, &self.settings).suspicions))
     }
 
     /// Returns when the level falls below *high* if nothing else is recorded, or `None` if the monitor has no record of
     /// a level that high.
     #[must_use]
-    pub fn calm_from(&self) -> Option<MonoTime> {
+    pub fn below_high_at(&self) -> Option<MonoTime> {
         // A conviction or stalled terms keep the level high for one window.
         let last_incident = self.convicted_at.max(self.stalled_at);
-        let mut calm_from = last_incident.map(|time| time + self.settings.window);
+        let mut below_high_at = last_incident.map(|time| time + self.settings.window);
 
         // A count must decay to just below the threshold.
         for count in self.counts.iter().filter(|count| count.suspicions >= HIGH_THRESHOLD) {
             let excess = count.suspicions + 1 - HIGH_THRESHOLD;
-            let decayed_at = count.since + TimeDelta(excess * self.settings.decay_interval_us());
-            calm_from = calm_from.max(Some(decayed_at));
+            let decayed_at = count.decayed_until + TimeDelta(excess * self.settings.decay_interval_us());
+            below_high_at = below_high_at.max(Some(decayed_at));
         }
-        calm_from
+        below_high_at
     }
 
     /// Returns the replica's overall threat level.
@@ -207,7 +212,8 @@ impl ThreatMonitor {
         if self.stalled_at.is_some_and(is_recent) {
             return Level::High;
         }
-        let peer_levels = self.counts.iter().map(|count| Level::of(count.decayed(now, &self.settings).suspicions));
+        let peer_levels =
+            self.counts.iter().map(|count| Level::from_suspicions(count.decayed_to(now, &self.settings).suspicions));
         peer_levels.max().unwrap_or_default()
     }
 }
@@ -219,10 +225,10 @@ mod tests {
     const SETTINGS: Settings =
         Settings { window: TimeDelta(1_000), dwell: TimeDelta(300), longest_dwell: TimeDelta(1_000) };
 
-    fn monitor_with(suspicions: u64) -> ThreatMonitor {
+    fn monitor_with_suspicions(suspicions: u64) -> ThreatMonitor {
         let mut monitor = ThreatMonitor::new(SETTINGS);
         for _ in 0..suspicions {
-            monitor.suspect(NodeId(2), MonoTime(0));
+            monitor.record_suspicion(NodeId(2), MonoTime(0));
         }
         monitor
     }
@@ -230,34 +236,37 @@ mod tests {
     /// Threat levels: low (1–2 signature failures), medium (3–5), high (6–10), critical (tampering or equivocation).
     #[test]
     fn threat_level_follows_suspicion_thresholds() {
-        let levels: Vec<Level> = (0..=12).map(|suspicions| monitor_with(suspicions).level(MonoTime(0))).collect();
+        let levels: Vec<Level> =
+            (0..=12).map(|suspicions| monitor_with_suspicions(suspicions).level(MonoTime(0))).collect();
         let mut expected = vec![Level::None, Level::Low, Level::Low, Level::Medium, Level::Medium, Level::Medium];
         expected.resize(13, Level::High);
         assert_eq!(levels, expected);
-        let mut monitor = monitor_with(1);
-        monitor.convict(MonoTime(0));
+
+        let mut monitor = monitor_with_suspicions(1);
+        monitor.record_conviction(MonoTime(0));
         assert_eq!((monitor.level(MonoTime(999)), monitor.level(MonoTime(1_000))), (Level::Critical, Level::None));
     }
 
     #[test]
     fn suspicion_decays_within_window() {
-        let monitor = monitor_with(6);
+        let monitor = monitor_with_suspicions(6);
         let levels = [99, 100, 399, 400, 599, 600].map(|time| monitor.level(MonoTime(time)));
         use Level::{High, Low, Medium, None};
         assert_eq!(levels, [High, Medium, Medium, Low, Low, None]);
-        assert_eq!(monitor_with(1_000_000).level(MonoTime(1_000)), None);
-        let mut slow = ThreatMonitor::new(SETTINGS);
+        assert_eq!(monitor_with_suspicions(1_000_000).level(MonoTime(1_000)), None);
+
+        let mut slowly_fed_monitor = ThreatMonitor::new(SETTINGS);
         for time in 0..1_000 {
-            slow.suspect(NodeId(2), MonoTime(time * 100));
+            slowly_fed_monitor.record_suspicion(NodeId(2), MonoTime(time * 100));
         }
-        assert_eq!(slow.level(MonoTime(99_900)), Low, "rare suspicions decay as fast as they arrive");
+        assert_eq!(slowly_fed_monitor.level(MonoTime(99_900)), Low, "rare suspicions decay as fast as they arrive");
     }
 
     #[test]
     fn suspicion_is_counted_per_peer() {
-        let mut monitor = monitor_with(2);
+        let mut monitor = monitor_with_suspicions(2);
         for _ in 0..2 {
-            monitor.suspect(NodeId(3), MonoTime(0));
+            monitor.record_suspicion(NodeId(3), MonoTime(0));
         }
         assert_eq!(monitor.level(MonoTime(0)), Level::Low);
         let levels = [2, 3, 4].map(|peer| monitor.level_of(NodeId(peer), MonoTime(0)));
@@ -279,20 +288,21 @@ mod tests {
     #[test]
     fn calm_starts_when_level_drops_below_high() {
         let mut monitor = ThreatMonitor::new(SETTINGS);
-        assert_eq!(monitor.calm_from(), None);
+        assert_eq!(monitor.below_high_at(), None);
         for _ in 0..8 {
-            monitor.suspect(NodeId(2), MonoTime(50));
+            monitor.record_suspicion(NodeId(2), MonoTime(50));
         }
-        let calm = monitor.calm_from().expect("the level was high");
-        assert_eq!((monitor.level(MonoTime(calm.0 - 1)), monitor.level(calm)), (Level::High, Level::Medium));
-        monitor.convict(MonoTime(70));
-        assert_eq!(monitor.calm_from(), Some(MonoTime(1_070)));
+        let calm_at = monitor.below_high_at().expect("the level was high");
+        assert_eq!((monitor.level(MonoTime(calm_at.0 - 1)), monitor.level(calm_at)), (Level::High, Level::Medium));
+        monitor.record_conviction(MonoTime(70));
+        assert_eq!(monitor.below_high_at(), Some(MonoTime(1_070)));
     }
 
     /// docs/reference/hybrid.md, section 5: the dwell time doubles with each switch.
     #[test]
     fn dwell_time_doubles_up_to_cap() {
-        let dwell_times = |grows| [0, 1, 2, 60].map(|returns| SETTINGS.dwell_after(returns, grows).0);
+        let dwell_times =
+            |is_doubling| [0, 1, 2, 60].map(|return_count| SETTINGS.dwell_after(return_count, is_doubling).0);
         assert_eq!(dwell_times(true), [300, 600, 1_000, 1_000]);
         assert_eq!(dwell_times(false), [300; 4], "without the rule, the dwell time does not grow");
     }

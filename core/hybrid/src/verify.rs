@@ -16,22 +16,23 @@ use super::message::{self, Message};
 use super::{Hybrid, leave, switch};
 
 impl<R: Rules> Hybrid<R> {
-    /// Lists the signatures to verify in a message. See [`Protocol::claims`](quorumscope_base::protocol::Protocol::claims).
+    /// Lists the signatures to verify in a message. See
+    /// [`Protocol::claims`](quorumscope_base::protocol::Protocol::claims).
     pub fn claims(&self, from: NodeId, message: &Message, claims: &mut Vec<SignatureCheck>) {
         match message {
-            Message::Later { era, message } => self.claims_in(*era, from, message, claims),
-            message => self.claims_in(0, from, message, claims),
+            Message::Later { era, message } => self.claims_in_era(*era, from, message, claims),
+            message => self.claims_in_era(0, from, message, claims),
         }
     }
 
-    fn claims_in(&self, era: u64, from: NodeId, message: &Message, claims: &mut Vec<SignatureCheck>) {
-        let rounds = self.config.rounds_domain(era);
+    fn claims_in_era(&self, era: u64, from: NodeId, message: &Message, claims: &mut Vec<SignatureCheck>) {
+        let rounds_domain = self.config.rounds_domain(era);
         match message {
-            Message::Rounds(message) => message.claims(&rounds, from, claims),
+            Message::Rounds(message) => message.claims(&rounds_domain, from, claims),
             Message::Opening(message) => self.opening_claims(era, from, message, claims),
             Message::Bft(message) => {
                 message.claims(&self.config.pbft_domain(era), &self.quorum, from, claims);
-                for bundle in bundles(message) {
+                for bundle in bundles_in(message) {
                     self.calm_claims(era, bundle, claims);
                 }
             }
@@ -39,23 +40,23 @@ impl<R: Rules> Hybrid<R> {
                 for &(signer, signature) in alarms {
                     claims.push(SignatureCheck {
                         by: Identity::Node(signer),
-                        statement: message::alarm(&rounds),
+                        statement: message::alarm_statement(&rounds_domain),
                         signature,
                     });
                 }
             }
-            Message::Stop(stop) => stop.claims(&rounds, claims),
+            Message::Stop(stop) => stop.claims(&rounds_domain, claims),
             Message::Opened(decision) => {
                 self.opening_claims(era, from, &pbft::Message::Committed(decision.clone()), claims);
             }
-            Message::Calm(statements) => leave::claims(statements, &self.config.calm_domain(era), claims),
+            Message::Calm(statements) => leave::list_calm_claims(statements, &self.config.calm_domain(era), claims),
             Message::Root(vote) => {
                 let (state, signature) = **vote;
                 let statement = state.statement(&self.config.rounds_domain(era.saturating_add(1)));
                 claims.push(SignatureCheck { by: Identity::Node(from), statement, signature });
             }
             Message::Evidence(evidence) if self.accuser.is_obsolete(evidence) => {}
-            Message::Evidence(evidence) => claims.extend(evidence.claims(rounds.cluster)),
+            Message::Evidence(evidence) => claims.extend(evidence.claims(rounds_domain.cluster)),
             // A nested wrapper never reaches an inner protocol; it is counted as a suspicious message.
             Message::InPhase(_) | Message::Later { .. } | Message::InEpoch { .. } | Message::Epoch(_) => {}
         }
@@ -64,16 +65,16 @@ impl<R: Rules> Hybrid<R> {
     /// Lists the signatures in a message of the opening, including those of the stop statements in its requests.
     fn opening_claims(&self, era: u64, from: NodeId, message: &pbft::Message, claims: &mut Vec<SignatureCheck>) {
         message.claims(&self.config.opening_domain(era), &self.quorum, from, claims);
-        let rounds = self.config.rounds_domain(era);
-        for stop in bundles(message).iter().filter_map(|bundle| switch::decode(bundle)).flatten() {
-            stop.claims(&rounds, claims);
+        let rounds_domain = self.config.rounds_domain(era);
+        for stop in bundles_in(message).iter().filter_map(|bundle| switch::decode_stops(bundle)).flatten() {
+            stop.claims(&rounds_domain, claims);
         }
     }
 
     /// Lists the signatures of the `Calm` statements in a request to end PBFT.
     fn calm_claims(&self, era: u64, bundle: &Bundle, claims: &mut Vec<SignatureCheck>) {
-        if let Some(statements) = leave::decode(bundle) {
-            leave::claims(&statements, &self.config.calm_domain(era), claims);
+        if let Some(statements) = leave::decode_calm_statements(bundle) {
+            leave::list_calm_claims(&statements, &self.config.calm_domain(era), claims);
         }
     }
 
@@ -85,7 +86,7 @@ impl<R: Rules> Hybrid<R> {
 }
 
 /// The requests in a message.
-fn bundles(message: &pbft::Message) -> &[Arc<Bundle>] {
+fn bundles_in(message: &pbft::Message) -> &[Arc<Bundle>] {
     if let pbft::Message::Requests(relayed) = message {
         return &relayed.bundles;
     }

@@ -125,8 +125,8 @@ impl WindowedProtocol for Hybrid<Switches> {
         config
     }
 
-    fn blames_leader(event: &hybrid::PartEvent) -> bool {
-        use hybrid::PartEvent::{Rounds, Switch};
+    fn blames_leader(event: &hybrid::InnerEvent) -> bool {
+        use hybrid::InnerEvent::{Rounds, Switch};
         matches!(event, Rounds(rounds::Event::Wished { .. }) | Switch(hybrid::Event::ThreatChanged { .. }))
     }
 }

@@ -20,8 +20,17 @@ use quorumscope_testing::{bundle, costly_seeds, sign, sweep};
 
 use super::super::message::{SignedCheckpoint, proposal_statement, timeout_statement, vote_statement};
 use super::super::{Block, Message, Proposal, Timeout, Vote};
-use super::cluster::{Cluster, ClusterExt as _, RELIABLE_NETWORK, node_id, small_limits, start_with, rules_with, unwrapped};
+use super::cluster::{
+    Cluster, ClusterExt as _, RELIABLE_NETWORK, node_id, rules_with, split_envelope, start_cluster_with,
+    use_small_limits,
+};
 use super::craft;
+
+/// The share of a Byzantine replica's messages that stay honest, in parts per million.
+const HONEST_PPM: u32 = 200_000;
+
+/// The share of its other messages that are dropped and not falsified, in parts per million.
+const DROP_PPM: u32 = 100_000;
 
 /// State shared by all Byzantine replicas.
 struct Adversary {
@@ -41,20 +50,20 @@ pub(super) impl Cluster {
         let mut adversary =
             Adversary { domain: self.config.domain(), conflicting_blocks: Vec::new(), stamp: self.clock(0).wall };
         let mut rng = Rng::new(self.seed, 99);
-        let tampered = Rc::new(Cell::new(0));
-        let counter = Rc::clone(&tampered);
+        let tampered_count = Rc::new(Cell::new(0));
+        let counter = Rc::clone(&tampered_count);
         self.tamper = Some(Box::new(move |from, to, message| {
-            if let (_, Message::Proposal(proposal)) = unwrapped(&message) {
+            if let (_, Message::Proposal(proposal)) = split_envelope(&message) {
                 let stamp = proposal.block.batch().log_time().unwrap_or_default();
                 adversary.stamp = adversary.stamp.max(stamp);
             }
-            if !nodes.contains(&from) || rng.chance_ppm(200_000) {
+            if !nodes.contains(&from) || rng.chance_ppm(HONEST_PPM) {
                 return vec![message];
             }
             counter.update(|count| count + 1);
-            if rng.chance_ppm(100_000) { Vec::new() } else { adversary.falsify(0, from, to, message) }
+            if rng.chance_ppm(DROP_PPM) { Vec::new() } else { adversary.falsify(0, from, to, message) }
         }));
-        tampered
+        tampered_count
     }
 }
 
@@ -91,7 +100,7 @@ impl Adversary {
             Message::Timeout(timeout) => {
                 // The Byzantine replica omits its vote and, if possible, its highest QC.
                 let Timeout { view, entered_by, .. } = *timeout;
-                let can_hide_qc = entered_by.as_ref().is_some_and(|proof| proof.highest() == Term(0));
+                let can_hide_qc = entered_by.as_ref().is_some_and(|proof| proof.highest_qc_view() == Term(0));
                 let high = if can_hide_qc { Arc::default() } else { timeout.high };
                 let signature = sign(from, &timeout_statement(&domain, view, high.view));
                 vec![Message::Timeout(Box::new(Timeout { view, high, entered_by, vote: None, signature }))]
@@ -119,11 +128,12 @@ impl Adversary {
     /// Sends each peer a different final state, and forged proofs of an epoch in which only the sender votes.
     fn falsify_epoch_message(&self, from: NodeId, to: NodeId, message: epoch::Message) -> Vec<Message> {
         let domain = |epoch| Domain { configuration: epoch, instance: epoch, ..self.domain };
-        let sign = |checkpoint: &Checkpoint, epoch| sign(from, &proof::statement(checkpoint, &domain(epoch)));
+        let sign_final_state =
+            |checkpoint: &Checkpoint, epoch| sign(from, &proof::statement(checkpoint, &domain(epoch)));
         let forgery = match message {
             epoch::Message::EndVote(mut vote) => {
                 vote.checkpoint.digest.0 ^= u64::from(to.0);
-                vote.signature = sign(&vote.checkpoint, vote.epoch);
+                vote.signature = sign_final_state(&vote.checkpoint, vote.epoch);
                 epoch::Message::EndVote(vote)
             }
             epoch::Message::Proofs(proofs) => {
@@ -131,13 +141,13 @@ impl Adversary {
                     let members = Membership::from_voters(vec![from]);
                     let membership = Checkpoint::membership_hash(&members);
                     let checkpoint = Checkpoint { membership, ..proof.checkpoint };
-                    let signed = [(from, sign(&checkpoint, proof.epoch))];
+                    let signed = [(from, sign_final_state(&checkpoint, proof.epoch))];
                     let certificate = Certificate::from_signatures(signed.into_iter(), 1);
                     Arc::new(EpochProof { epoch: proof.epoch, checkpoint, members, certificate })
                 };
                 epoch::Message::Proofs(proofs.iter().map(forge).collect())
             }
-            here @ epoch::Message::Here { .. } => here,
+            announcement @ epoch::Message::Here { .. } => announcement,
         };
         vec![Message::Epoch(Box::new(forgery))]
     }
@@ -145,10 +155,11 @@ impl Adversary {
 
 /// A random run with f Byzantine replicas, followed by a period without network faults. Returns the cluster and the
 /// number of tampered messages.
-fn run_and_count(nodes: u32, seed: u64) -> (Cluster, u64) {
-    let mut cluster = start_with(nodes, seed, small_limits);
-    let tampered = cluster.make_byzantine(pick_byzantine(nodes, seed));
+fn run_and_count_tampered(nodes: u32, seed: u64) -> (Cluster, u64) {
+    let mut cluster = start_cluster_with(nodes, seed, use_small_limits);
+    let tampered_count = cluster.make_byzantine(pick_byzantine(nodes, seed));
     cluster.network = Network { delay: (100, 2_000 + cluster.rng.below(80_000)), loss_ppm: 20_000, ..RELIABLE_NETWORK };
+
     for number in 1..=30 {
         cluster.submit_to_all(1 + number % 3, number);
         match cluster.rng.below(4) {
@@ -162,31 +173,33 @@ fn run_and_count(nodes: u32, seed: u64) -> (Cluster, u64) {
         }
         cluster.run_random_duration(150);
     }
-    cluster.heal_and_finish(12_000);
-    (cluster, tampered.get())
+
+    cluster.heal_and_assert_complete(12_000);
+    (cluster, tampered_count.get())
 }
 
-pub(super) fn run(nodes: u32, seed: u64) -> Cluster {
-    let (cluster, _) = run_and_count(nodes, seed);
+pub(super) fn run_with_byzantine_replicas(nodes: u32, seed: u64) -> Cluster {
+    let (cluster, _) = run_and_count_tampered(nodes, seed);
     cluster
 }
 
 #[test]
 fn f_byzantine_replicas_break_neither_safety_nor_liveness() {
-    let mut tampered = 0;
+    let mut tampered_count = 0;
     for seed in costly_seeds(0..200) {
         let nodes = if seed % 3 == 2 { 7 } else { 4 };
-        let (_, count) = run_and_count(nodes, seed);
-        tampered += count;
+        let (_, count) = run_and_count_tampered(nodes, seed);
+        tampered_count += count;
     }
-    assert!(tampered > 7_000 || !sweep::is_full_tier(), "{tampered}");
+    assert!(tampered_count > 7_000 || !sweep::is_full_tier(), "{tampered_count}");
 }
 
 /// Any two quorums share an honest voter. With quorums that are one vote smaller, they may share none.
 #[test]
 fn undersized_quorum_allows_split_brain() {
     for is_disabled in [false, true] {
-        let mut cluster = start_with(6, 1, |config| config.rules = rules_with(Rule::HotStuffQuorum, !is_disabled));
+        let mut cluster =
+            start_cluster_with(6, 1, |config| config.rules = rules_with(Rule::HotStuffQuorum, !is_disabled));
         cluster.isolate(&[1, 2, 3]);
         for (client, half) in [(1, 1..=3), (2, 4..=6)] {
             for node in half {
@@ -194,27 +207,29 @@ fn undersized_quorum_allows_split_brain() {
             }
         }
         cluster.run_millis(30_000);
-        assert_eq!((cluster.has_agreement(), cluster.applied.is_empty()), (!is_disabled, !is_disabled));
+        assert_eq!(cluster.has_agreement(), !is_disabled);
+        assert_eq!(cluster.applied.is_empty(), !is_disabled);
     }
 }
 
 /// The last f replicas send a timeout for every view. No honest replica joins them, so no TC can form.
 #[test]
 fn false_timeouts_cannot_end_healthy_view() {
-    for (nodes, honest) in [(4, 3), (7, 5)] {
-        let mut cluster = start_with(nodes, 1, |_| {});
-        cluster.byzantine.extend((honest + 1..=nodes).map(node_id));
+    for (nodes, honest_count) in [(4, 3), (7, 5)] {
+        let mut cluster = start_cluster_with(nodes, 1, |_| {});
+        cluster.byzantine.extend((honest_count + 1..=nodes).map(node_id));
         cluster.submit_to_all(1, 1);
         for _ in 0..60 {
-            for to in 1..=honest {
+            for to in 1..=honest_count {
                 let view = cluster.instance(to).status().term;
-                for by in honest + 1..=nodes {
-                    let timeout = craft::timeout(&cluster, by, view.0, &craft::genesis(), None, None);
-                    cluster.deliver(node_id(by), node_id(to), timeout);
+                for byzantine in honest_count + 1..=nodes {
+                    let timeout = craft::signed_timeout(&cluster, byzantine, view.0, &craft::genesis_qc(), None, None);
+                    cluster.deliver(node_id(byzantine), node_id(to), timeout);
                 }
             }
             cluster.run_millis(1);
         }
+
         assert!(cluster.all_done());
         assert_eq!(cluster.forged, 0);
         assert!(!cluster.messages().any(|message| matches!(message, Message::Timeout(_))), "{nodes} replicas");

@@ -11,6 +11,7 @@ pub(super) use quorumscope_testing::cluster::{node_id, rules_with};
 use quorumscope_testing::{CLUSTER, TestKeys};
 
 use super::super::{Config, Event, HotStuff, Message};
+use super::craft::REPLICA;
 
 pub(super) type Cluster = cluster::Cluster<Epochs<HotStuff<Switches>>>;
 
@@ -19,16 +20,16 @@ pub(super) const RELIABLE_NETWORK: Network =
 pub(super) const FAULTY_NETWORK: Network =
     Network { loss_ppm: 100_000, delay: (100, 400_000), sync: (100, 60_000), ..RELIABLE_NETWORK };
 
-pub(super) fn start(nodes: u32, seed: u64) -> Cluster {
-    start_with(nodes, seed, |_| {})
+pub(super) fn start_cluster(nodes: u32, seed: u64) -> Cluster {
+    start_cluster_with(nodes, seed, |_| {})
 }
 
-pub(super) fn start_with(nodes: u32, seed: u64, change: impl FnOnce(&mut Config<Switches>)) -> Cluster {
+pub(super) fn start_cluster_with(nodes: u32, seed: u64, configure: impl FnOnce(&mut Config<Switches>)) -> Cluster {
     let mut config = Config::new(CLUSTER, (1..=nodes).map(node_id).collect(), Arc::new(TestKeys), Switches::all_on());
     config.settings.view_timeout = TimeDelta::from_millis(60);
     config.settings.max_view_timeout = TimeDelta::from_millis(960);
     config.settings.fetch_retry = TimeDelta::from_millis(30);
-    change(&mut config);
+    configure(&mut config);
     let mut cluster = Cluster::with_config(nodes, seed, config);
     cluster.network = RELIABLE_NETWORK;
     cluster.retry_ms = Some(2_000);
@@ -36,15 +37,16 @@ pub(super) fn start_with(nodes: u32, seed: u64, change: impl FnOnce(&mut Config<
 }
 
 /// Small blocks and frequent checkpoints, so that a short run reaches state transfer.
-pub(super) fn small_limits(config: &mut Config<Switches>) {
+pub(super) fn use_small_limits(config: &mut Config<Switches>) {
     config.settings.checkpoint_interval = 4;
     config.settings.max_blocks = 48;
     config.settings.max_batch_requests = 4;
 }
 
 /// The epoch of a message, and the message without its envelope.
-pub(super) fn unwrapped(message: &Message) -> (u64, &Message) {
-    if let ClassifiedRef::Later(epoch, message) = message.classify_ref() { (epoch, message) } else { (0, message) }
+pub(super) fn split_envelope(message: &Message) -> (u64, &Message) {
+    let ClassifiedRef::Later(epoch, inner) = message.classify_ref() else { return (0, message) };
+    (epoch, inner)
 }
 
 #[easy_ext::ext(ClusterExt)]
@@ -54,41 +56,48 @@ pub(super) impl Cluster {
         self.replica(node).instance()
     }
 
+    /// Delivers a message from the node `from` to the replica under test.
+    fn deliver_to_replica(&mut self, from: u32, message: Message) {
+        self.deliver(node_id(from), node_id(REPLICA), message);
+    }
+
     /// Counts the events of `node` that satisfy `predicate`.
-    fn count(&self, node: u32, predicate: impl Fn(&Event) -> bool) -> usize {
+    fn count_own_events(&self, node: u32, predicate: impl Fn(&Event) -> bool) -> usize {
         self.own_events(node).filter(predicate).count()
     }
 
     /// Asserts agreement, and that no replica has voted in a view after its timeout for that view.
     #[track_caller]
-    fn check(&self) {
+    fn assert_safe(&self) {
         self.assert_agreement();
         let mut timed_out_views = BTreeMap::new();
         for (from, _, message) in &self.sent {
-            let (epoch, message) = unwrapped(message);
-            let last = timed_out_views.entry((from, epoch)).or_insert(Term(0));
+            let (epoch, message) = split_envelope(message);
+            let last_timeout_view = timed_out_views.entry((from, epoch)).or_insert(Term(0));
             match message {
-                Message::Timeout(timeout) => *last = timeout.view.max(*last),
-                Message::Vote(vote) => assert!(vote.view > *last, "seed {}: {from} sent {vote:?}", self.seed),
+                Message::Timeout(timeout) => *last_timeout_view = timeout.view.max(*last_timeout_view),
+                Message::Vote(vote) => {
+                    assert!(vote.view > *last_timeout_view, "seed {}: {from} sent {vote:?}", self.seed)
+                }
                 _ => {}
             }
         }
     }
 
-    /// Runs for `millis` milliseconds, then calls [`Self::check`] and asserts that every request has a response.
+    /// Runs for `millis` milliseconds, then calls [`Self::assert_safe`] and asserts that every request has a response.
     #[track_caller]
-    fn finish(&mut self, millis: u64) {
+    fn run_and_assert_complete(&mut self, millis: u64) {
         self.run_millis(millis);
-        self.check();
+        self.assert_safe();
         assert_eq!(self.incomplete_count(), 0, "seed {}", self.seed);
     }
 
-    /// Heals all faults except Byzantine behaviour, then calls [`Self::finish`].
+    /// Heals all faults except Byzantine behaviour, then calls [`Self::run_and_assert_complete`].
     #[track_caller]
-    fn heal_and_finish(&mut self, millis: u64) {
+    fn heal_and_assert_complete(&mut self, millis: u64) {
         self.heal();
         self.network = RELIABLE_NETWORK;
-        self.finish(millis);
+        self.run_and_assert_complete(millis);
     }
 
     /// Sends the given requests from client 1, one every `millis` milliseconds.

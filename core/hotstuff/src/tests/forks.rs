@@ -8,36 +8,37 @@ use quorumscope_bft::request::OPERATOR;
 use quorumscope_testing::epochs::{signed_change, voter_change};
 
 use super::super::{Block, Message};
-use super::cluster::{Cluster, ClusterExt as _, node_id};
+use super::cluster::{Cluster, ClusterExt as _};
 use super::craft::{
-    REPLICA, batch, block, certified, committed_view, genesis, lone_replica, propose, timeout_certificate,
+    PEER, REPLICA, committed_view, deliver_proposal, genesis_qc, lone_replica, new_block, numbered_batch, qc_for,
+    timeout_certificate,
 };
 
 /// Builds a chain in views 1, 2 and 3, and a fork in view 5 that extends the second block. The first block contains a
 /// request.
-fn fork(cluster: &Cluster) -> [Arc<Block>; 4] {
-    fork_with(cluster, batch(cluster, 1))
+fn forked_blocks(cluster: &Cluster) -> [Arc<Block>; 4] {
+    forked_blocks_with(cluster, numbered_batch(cluster, 1))
 }
 
-fn fork_with(cluster: &Cluster, batch: Batch) -> [Arc<Block>; 4] {
-    let first = block(1, &genesis(), batch);
-    let second = block(2, &certified(cluster, &first), Batch::null());
-    let third = block(3, &certified(cluster, &second), Batch::null());
-    let other = block(5, &certified(cluster, &second), Batch::null());
-    [first, second, third, other]
+fn forked_blocks_with(cluster: &Cluster, batch: Batch) -> [Arc<Block>; 4] {
+    let first = new_block(1, &genesis_qc(), batch);
+    let second = new_block(2, &qc_for(cluster, &first), Batch::null());
+    let third = new_block(3, &qc_for(cluster, &second), Batch::null());
+    let fork_block = new_block(5, &qc_for(cluster, &second), Batch::null());
+    [first, second, third, fork_block]
 }
 
 /// Proposes the fork block in view 5.
-fn propose_fork(cluster: &mut Cluster, other: &Arc<Block>) {
+fn propose_fork(cluster: &mut Cluster, fork_block: &Arc<Block>) {
     let entered_by = timeout_certificate(cluster, 4, 2);
-    propose(cluster, other, Some(entered_by));
+    deliver_proposal(cluster, fork_block, Some(entered_by));
 }
 
 /// Proposes the fork block in view 5, then a child that carries its QC.
-fn extend_fork(cluster: &mut Cluster, other: &Arc<Block>) {
-    propose_fork(cluster, other);
-    let next = block(6, &certified(cluster, other), Batch::null());
-    propose(cluster, &next, None);
+fn extend_fork(cluster: &mut Cluster, fork_block: &Arc<Block>) {
+    propose_fork(cluster, fork_block);
+    let child = new_block(6, &qc_for(cluster, fork_block), Batch::null());
+    deliver_proposal(cluster, &child, None);
     assert_eq!(committed_view(cluster), 0);
 }
 
@@ -46,13 +47,14 @@ fn extend_fork(cluster: &mut Cluster, other: &Arc<Block>) {
 #[test]
 fn qc_on_side_branch_commits() {
     let mut cluster = lone_replica(|_| {});
-    let [first, second, third, other] = fork(&cluster);
+    let [first, second, third, fork_block] = forked_blocks(&cluster);
     for block in [&first, &second, &third] {
-        propose(&mut cluster, block, None);
+        deliver_proposal(&mut cluster, block, None);
     }
-    extend_fork(&mut cluster, &other);
-    let side_qc = certified(&cluster, &third);
-    cluster.deliver(node_id(2), node_id(REPLICA), Message::Certificate(side_qc));
+    extend_fork(&mut cluster, &fork_block);
+
+    let side_qc = qc_for(&cluster, &third);
+    cluster.deliver_to_replica(PEER, Message::Certificate(side_qc));
     assert_eq!(committed_view(&cluster), 1);
 }
 
@@ -60,16 +62,17 @@ fn qc_on_side_branch_commits() {
 #[test]
 fn block_of_side_branch_qc_is_fetched() {
     let mut cluster = lone_replica(|_| {});
-    let [first, second, third, other] = fork(&cluster);
+    let [first, second, third, fork_block] = forked_blocks(&cluster);
     for block in [&first, &second] {
-        propose(&mut cluster, block, None);
+        deliver_proposal(&mut cluster, block, None);
     }
-    extend_fork(&mut cluster, &other);
-    let side_qc = certified(&cluster, &third);
-    cluster.deliver(node_id(2), node_id(REPLICA), Message::Certificate(side_qc));
+    extend_fork(&mut cluster, &fork_block);
+
+    let side_qc = qc_for(&cluster, &third);
+    cluster.deliver_to_replica(PEER, Message::Certificate(side_qc));
     let is_fetch_of_third = |message: &Message| matches!(message, Message::Fetch(fetch) if fetch.block == third.hash());
     assert!(cluster.messages().any(is_fetch_of_third));
-    cluster.deliver(node_id(2), node_id(REPLICA), Message::Blocks(vec![third]));
+    cluster.deliver_to_replica(PEER, Message::Blocks(vec![third]));
     assert_eq!(committed_view(&cluster), 1);
 }
 
@@ -78,29 +81,33 @@ fn block_of_side_branch_qc_is_fetched() {
 fn epoch_end_on_side_branch_resends_committing_qc() {
     let mut cluster = lone_replica(|_| {});
     let request = signed_change(OPERATOR, 0, 1, voter_change(&[5], &[4]));
-    let [first, second, third, other] = fork_with(&cluster, Batch::new(Some(cluster.clock(0).wall), vec![request]));
+    let [first, second, third, fork_block] =
+        forked_blocks_with(&cluster, Batch::new(Some(cluster.clock(0).wall), vec![request]));
     for block in [&first, &second, &third] {
-        propose(&mut cluster, block, None);
+        deliver_proposal(&mut cluster, block, None);
     }
-    extend_fork(&mut cluster, &other);
+    extend_fork(&mut cluster, &fork_block);
+
     cluster.sent.clear();
-    let side_qc = certified(&cluster, &third);
-    cluster.deliver(node_id(2), node_id(REPLICA), Message::Certificate(Arc::clone(&side_qc)));
+    let side_qc = qc_for(&cluster, &third);
+    cluster.deliver_to_replica(PEER, Message::Certificate(Arc::clone(&side_qc)));
     assert!(cluster.instance(REPLICA).ended().is_some());
-    let certificates = |cluster: &Cluster| {
-        let extract = |message: &Message| match message {
+
+    let sent_qcs = |cluster: &Cluster| {
+        let as_qc = |message: &Message| match message {
             Message::Certificate(certificate) => Some(Arc::clone(certificate)),
             _ => None,
         };
-        cluster.messages().filter_map(extract).collect::<Vec<_>>()
+        cluster.messages().filter_map(as_qc).collect::<Vec<_>>()
     };
     cluster.run_millis(10);
-    assert_eq!(certificates(&cluster), vec![Arc::clone(&side_qc); 3]);
+    assert_eq!(sent_qcs(&cluster), vec![Arc::clone(&side_qc); 3]);
+
     // The replica sends the same QC after a restart.
     cluster.sent.clear();
     cluster.restart(REPLICA);
     cluster.run_millis(10);
-    assert_eq!(certificates(&cluster), vec![side_qc; 3]);
+    assert_eq!(sent_qcs(&cluster), vec![side_qc; 3]);
 }
 
 /// A replica commits using a QC that no other replica has. Blocks on another branch do not prove this commit to the
@@ -110,17 +117,18 @@ fn epoch_end_on_side_branch_resends_committing_qc() {
 fn unannounced_side_branch_commit_keeps_timer_running() {
     for is_announced in [false, true] {
         let mut cluster = lone_replica(|_| {});
-        let [first, second, third, other] = fork(&cluster);
+        let [first, second, third, fork_block] = forked_blocks(&cluster);
         for block in [&first, &second, &third] {
-            propose(&mut cluster, block, None);
+            deliver_proposal(&mut cluster, block, None);
         }
-        propose_fork(&mut cluster, &other);
-        let side_qc = certified(&cluster, &third);
-        cluster.deliver(node_id(2), node_id(REPLICA), Message::Certificate(Arc::clone(&side_qc)));
+        propose_fork(&mut cluster, &fork_block);
+        let side_qc = qc_for(&cluster, &third);
+        cluster.deliver_to_replica(PEER, Message::Certificate(Arc::clone(&side_qc)));
         assert_eq!(committed_view(&cluster), 1);
+
         if is_announced {
             let entered_by = timeout_certificate(&cluster, 5, 3);
-            propose(&mut cluster, &block(6, &side_qc, Batch::null()), Some(entered_by));
+            deliver_proposal(&mut cluster, &new_block(6, &side_qc, Batch::null()), Some(entered_by));
         }
         cluster.run_millis(5_000);
         let is_timeout = |message: &Message| matches!(message, Message::Timeout(_));

@@ -1,5 +1,6 @@
 //! Tests of the properties stated in the HotStuff paper, each with its rule enabled and disabled.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use quorumscope_base::crypto::Signature;
@@ -8,10 +9,11 @@ use quorumscope_base::types::{Term, TimeDelta, WallTime};
 use quorumscope_testing::{bundle, sample_cases};
 
 use super::super::{Event, IgnoreReason, Message, QuorumCertificate, VoteRejection};
-use super::cluster::{Cluster, ClusterExt as _, node_id, start, start_with, rules_with};
+use super::cluster::{Cluster, ClusterExt as _, node_id, rules_with, start_cluster, start_cluster_with};
 use super::craft::{
-    REPLICA, batch, block, certificate_of, certified, certified_as, chain, committed_view, genesis, leader,
-    lone_replica, proposal, propose, stamped, timeout, timeout_certificate, vote, votes,
+    REPLICA, batch_stamped_at, committed_view, deliver_proposal, genesis_qc, leader_of, lone_replica, new_block,
+    numbered_batch, propose_chain, qc_for, qc_signed_by, sent_votes, signed_proposal, signed_timeout, signed_vote,
+    timeout_certificate, unchecked_certificate,
 };
 
 fn replica_with_rule(rule: Rule, is_disabled: bool) -> Cluster {
@@ -19,11 +21,11 @@ fn replica_with_rule(rule: Rule, is_disabled: bool) -> Cluster {
 }
 
 fn rejections(cluster: &Cluster) -> Vec<VoteRejection> {
-    let extract = |event| match event {
+    let as_rejection = |event| match event {
         Event::VoteRejected { reason, .. } => Some(reason),
         _ => None,
     };
-    cluster.own_events(REPLICA).filter_map(extract).collect()
+    cluster.own_events(REPLICA).filter_map(as_rejection).collect()
 }
 
 /// §4, Algorithm 1: "the branch of m.node extends from the currently locked node lockedQC.node" (safety).
@@ -31,13 +33,13 @@ fn rejections(cluster: &Cluster) -> Vec<VoteRejection> {
 fn vote_rejects_block_conflicting_with_lock() {
     for is_disabled in [false, true] {
         let mut cluster = replica_with_rule(Rule::HotStuffSafeNode, is_disabled);
-        chain(&mut cluster, &[1, 2, 3]);
-        let other = block(5, &genesis(), batch(&cluster, 9));
+        propose_chain(&mut cluster, &[1, 2, 3]);
+        let fork_block = new_block(5, &genesis_qc(), numbered_batch(&cluster, 9));
         let entered_by = timeout_certificate(&cluster, 4, 0);
-        propose(&mut cluster, &other, Some(entered_by));
-        assert_eq!(votes(&cluster).contains(&(5, other.hash())), is_disabled);
-        let rejected = VoteRejection::Unsafe { justify: Term(0), lock: Term(1) };
-        assert_eq!(rejections(&cluster).contains(&rejected), !is_disabled);
+        deliver_proposal(&mut cluster, &fork_block, Some(entered_by));
+        assert_eq!(sent_votes(&cluster).contains(&(5, fork_block.hash())), is_disabled);
+        let rejection = VoteRejection::Unsafe { justify: Term(0), lock: Term(1) };
+        assert_eq!(rejections(&cluster).contains(&rejection), !is_disabled);
     }
 }
 
@@ -45,14 +47,14 @@ fn vote_rejects_block_conflicting_with_lock() {
 #[test]
 fn higher_qc_overrides_lock() {
     let mut cluster = lone_replica(|_| {});
-    chain(&mut cluster, &[1, 2, 3]);
-    let other = block(5, &genesis(), batch(&cluster, 8));
-    let other_qc = certified(&cluster, &other);
+    propose_chain(&mut cluster, &[1, 2, 3]);
+    let fork_block = new_block(5, &genesis_qc(), numbered_batch(&cluster, 8));
+    let fork_qc = qc_for(&cluster, &fork_block);
     let entered_by = timeout_certificate(&cluster, 4, 0);
-    propose(&mut cluster, &other, Some(entered_by));
-    let next = block(6, &other_qc, batch(&cluster, 9));
-    propose(&mut cluster, &next, None);
-    assert!(votes(&cluster).contains(&(6, next.hash())));
+    deliver_proposal(&mut cluster, &fork_block, Some(entered_by));
+    let child = new_block(6, &fork_qc, numbered_batch(&cluster, 9));
+    deliver_proposal(&mut cluster, &child, None);
+    assert!(sent_votes(&cluster).contains(&(6, child.hash())));
 }
 
 /// §4: a replica votes at most once per view, and rejects a second block in the same view.
@@ -60,11 +62,11 @@ fn higher_qc_overrides_lock() {
 fn replica_votes_once_per_view() {
     for is_disabled in [false, true] {
         let mut cluster = replica_with_rule(Rule::HotStuffVoteOncePerView, is_disabled);
-        let blocks = [1, 2].map(|number| block(1, &genesis(), batch(&cluster, number)));
+        let blocks = [1, 2].map(|number| new_block(1, &genesis_qc(), numbered_batch(&cluster, number)));
         for block in &blocks {
-            propose(&mut cluster, block, None);
+            deliver_proposal(&mut cluster, block, None);
         }
-        assert_eq!(votes(&cluster).len(), if is_disabled { 2 } else { 1 });
+        assert_eq!(sent_votes(&cluster).len(), if is_disabled { 2 } else { 1 });
     }
 }
 
@@ -78,7 +80,7 @@ fn three_chain_commit_requires_consecutive_views() {
         (&[1, 3, 5, 6, 7, 9], false, 5),
     ] {
         let mut cluster = replica_with_rule(Rule::HotStuffConsecutiveViews, is_disabled);
-        chain(&mut cluster, views);
+        propose_chain(&mut cluster, views);
         assert_eq!(committed_view(&cluster), expected, "{views:?}, without the rule: {is_disabled}");
     }
 }
@@ -88,11 +90,11 @@ fn three_chain_commit_requires_consecutive_views() {
 fn qc_below_quorum_is_rejected() {
     for is_disabled in [false, true] {
         let mut cluster = replica_with_rule(Rule::HotStuffQuorum, is_disabled);
-        let first = chain(&mut cluster, &[1]).remove(0);
-        let weak = certified_as(&cluster, 1, first.hash(), &[2, 3]);
-        let next = block(2, &weak, batch(&cluster, 2));
-        propose(&mut cluster, &next, None);
-        assert_eq!(votes(&cluster).len(), if is_disabled { 2 } else { 1 });
+        let first_block = propose_chain(&mut cluster, &[1]).remove(0);
+        let undersized_qc = qc_signed_by(&cluster, 1, first_block.hash(), &[2, 3]);
+        let child = new_block(2, &undersized_qc, numbered_batch(&cluster, 2));
+        deliver_proposal(&mut cluster, &child, None);
+        assert_eq!(sent_votes(&cluster).len(), if is_disabled { 2 } else { 1 });
     }
 }
 
@@ -101,12 +103,12 @@ fn qc_below_quorum_is_rejected() {
 fn qc_signatures_bind_view() {
     for is_disabled in [false, true] {
         let mut cluster = replica_with_rule(Rule::HotStuffCertificateNamesView, is_disabled);
-        let first = chain(&mut cluster, &[1]).remove(0);
+        let first_block = propose_chain(&mut cluster, &[1]).remove(0);
         // With the rule disabled, the signature does not cover the view.
-        let signed_as = if is_disabled { 0 } else { 1 };
-        let honest = certified_as(&cluster, signed_as, first.hash(), &[2, 3, 4]);
-        let renamed = Arc::new(QuorumCertificate { view: Term(7), ..(*honest).clone() });
-        cluster.deliver(node_id(2), node_id(REPLICA), Message::Certificate(renamed));
+        let signed_view = if is_disabled { 0 } else { 1 };
+        let honest_qc = qc_signed_by(&cluster, signed_view, first_block.hash(), &[2, 3, 4]);
+        let relabelled_qc = Arc::new(QuorumCertificate { view: Term(7), ..(*honest_qc).clone() });
+        cluster.deliver_to_replica(2, Message::Certificate(relabelled_qc));
         assert_eq!(cluster.instance(REPLICA).view(), if is_disabled { Term(8) } else { Term(1) });
         assert_eq!(cluster.forged, if is_disabled { 0 } else { 1 });
     }
@@ -115,11 +117,12 @@ fn qc_signatures_bind_view() {
 #[test]
 fn qc_view_must_match_block_view() {
     let mut cluster = lone_replica(|_| {});
-    let first = chain(&mut cluster, &[1]).remove(0);
-    let mislabelled_qc = certified_as(&cluster, 7, first.hash(), &[2, 3, 4]);
-    cluster.deliver(node_id(2), node_id(REPLICA), Message::Certificate(mislabelled_qc));
-    let rejected = Event::Ignored { from: node_id(2), reason: IgnoreReason::CertificateOfAnotherView };
-    assert_eq!((cluster.count(REPLICA, |event| *event == rejected), cluster.instance(REPLICA).view()), (1, Term(1)));
+    let first_block = propose_chain(&mut cluster, &[1]).remove(0);
+    let mislabelled_qc = qc_signed_by(&cluster, 7, first_block.hash(), &[2, 3, 4]);
+    cluster.deliver_to_replica(2, Message::Certificate(mislabelled_qc));
+    let rejection = Event::Ignored { from: node_id(2), reason: IgnoreReason::CertificateOfAnotherView };
+    assert_eq!(cluster.count_own_events(REPLICA, |event| *event == rejection), 1);
+    assert_eq!(cluster.instance(REPLICA).view(), Term(1));
 }
 
 /// Certificates nested in another message must be verified too.
@@ -127,18 +130,22 @@ fn qc_view_must_match_block_view() {
 fn forged_embedded_qc_is_detected() {
     for is_disabled in [false, true] {
         let mut cluster = replica_with_rule(Rule::HotStuffVerifyCertificates, is_disabled);
-        let first = chain(&mut cluster, &[1]).remove(0);
-        let forged = [2, 3, 4].map(|voter| (node_id(voter), Signature([9; 64])));
-        let forged =
-            Arc::new(QuorumCertificate { view: Term(1), block: first.hash(), certificate: certificate_of(&forged) });
-        let next = block(2, &forged, batch(&cluster, 2));
+        let first_block = propose_chain(&mut cluster, &[1]).remove(0);
+        let forged_signatures = [2, 3, 4].map(|voter| (node_id(voter), Signature([9; 64])));
+        let forged_qc = Arc::new(QuorumCertificate {
+            view: Term(1),
+            block: first_block.hash(),
+            certificate: unchecked_certificate(&forged_signatures),
+        });
+        let child = new_block(2, &forged_qc, numbered_batch(&cluster, 2));
+
         let messages = [
-            (3, proposal(&cluster, &next, None)),
-            (4, timeout(&cluster, 4, 2, &forged, None, None)),
-            (2, Message::Certificate(Arc::clone(&forged))),
+            (3, signed_proposal(&cluster, &child, None)),
+            (4, signed_timeout(&cluster, 4, 2, &forged_qc, None, None)),
+            (2, Message::Certificate(Arc::clone(&forged_qc))),
         ];
         for (from, message) in messages {
-            cluster.deliver(node_id(from), node_id(REPLICA), message);
+            cluster.deliver_to_replica(from, message);
         }
         assert_eq!(cluster.forged, if is_disabled { 0 } else { 3 });
         assert_eq!(cluster.instance(REPLICA).view() > Term(1), is_disabled);
@@ -150,11 +157,11 @@ fn forged_embedded_qc_is_detected() {
 fn duplicate_signers_count_once() {
     for is_disabled in [false, true] {
         let mut cluster = replica_with_rule(Rule::HotStuffDistinctSigners, is_disabled);
-        let first = chain(&mut cluster, &[1]).remove(0);
-        let signature = vote(&cluster, 4, 1, first.hash()).signature;
-        let certificate = certificate_of(&[(node_id(4), signature); 3]);
-        let qc = QuorumCertificate { view: Term(1), block: first.hash(), certificate };
-        cluster.deliver(node_id(4), node_id(REPLICA), Message::Certificate(Arc::new(qc)));
+        let first_block = propose_chain(&mut cluster, &[1]).remove(0);
+        let signature = signed_vote(&cluster, 4, 1, first_block.hash()).signature;
+        let certificate = unchecked_certificate(&[(node_id(4), signature); 3]);
+        let qc = QuorumCertificate { view: Term(1), block: first_block.hash(), certificate };
+        cluster.deliver_to_replica(4, Message::Certificate(Arc::new(qc)));
         assert_eq!(cluster.instance(REPLICA).view() > Term(1), is_disabled);
     }
 }
@@ -165,15 +172,17 @@ fn vote_is_sent_after_state_is_durable() {
     for is_disabled in [false, true] {
         let mut cluster = replica_with_rule(Rule::HotStuffPersistBeforeVote, is_disabled);
         cluster.network.sync = (5_000, 5_000);
-        let blocks = [1, 2].map(|number| block(1, &genesis(), batch(&cluster, number)));
-        propose(&mut cluster, &blocks[0], None);
-        assert_eq!(votes(&cluster).len(), if is_disabled { 1 } else { 0 }, "the write is in flight");
+        let blocks = [1, 2].map(|number| new_block(1, &genesis_qc(), numbered_batch(&cluster, number)));
+        deliver_proposal(&mut cluster, &blocks[0], None);
+        assert_eq!(sent_votes(&cluster).len(), if is_disabled { 1 } else { 0 }, "the write is in flight");
+
+        // After a crash, a second block arrives for the same view.
         cluster.crash_losing_unsynced(REPLICA);
         cluster.restart(REPLICA);
         cluster.network.sync = (1, 1);
-        propose(&mut cluster, &blocks[1], None);
+        deliver_proposal(&mut cluster, &blocks[1], None);
         assert_eq!(
-            votes(&cluster).len(),
+            sent_votes(&cluster).len(),
             if is_disabled { 2 } else { 1 },
             "two votes in one view only without the rule"
         );
@@ -184,10 +193,10 @@ fn vote_is_sent_after_state_is_durable() {
 fn vote_rejects_log_time_far_from_clock() {
     for is_disabled in [false, true] {
         let mut cluster = replica_with_rule(Rule::HotStuffLogTime, is_disabled);
-        let far = WallTime(cluster.clock(0).wall.0 + TimeDelta::from_secs(60).0);
-        let stamped = block(1, &genesis(), stamped(far, 1));
-        propose(&mut cluster, &stamped, None);
-        assert_eq!(votes(&cluster).len(), if is_disabled { 1 } else { 0 });
+        let far_future = WallTime(cluster.clock(0).wall.0 + TimeDelta::from_secs(60).0);
+        let future_block = new_block(1, &genesis_qc(), batch_stamped_at(far_future, 1));
+        deliver_proposal(&mut cluster, &future_block, None);
+        assert_eq!(sent_votes(&cluster).len(), if is_disabled { 1 } else { 0 });
     }
 }
 
@@ -199,9 +208,9 @@ fn replica_does_not_vote_after_view_timeout() {
     cluster.run_millis(200);
     let timed_out = |message: &Message| matches!(message, Message::Timeout(timeout) if timeout.view == Term(1));
     assert!(cluster.messages().any(timed_out));
-    let late = block(1, &genesis(), batch(&cluster, 1));
-    propose(&mut cluster, &late, None);
-    assert_eq!(votes(&cluster), []);
+    let late_block = new_block(1, &genesis_qc(), numbered_batch(&cluster, 1));
+    deliver_proposal(&mut cluster, &late_block, None);
+    assert_eq!(sent_votes(&cluster), []);
     assert!(rejections(&cluster).contains(&VoteRejection::Voted { voted: Term(1) }));
 }
 
@@ -210,23 +219,29 @@ fn replica_does_not_vote_after_view_timeout() {
 fn votes_in_timeouts_complete_silent_leaders_qc() {
     for is_disabled in [false, true] {
         let mut cluster = replica_with_rule(Rule::HotStuffVotesInTimeouts, is_disabled);
-        let mut blocks = chain(&mut cluster, &[1, 2, 3]);
-        let last = blocks.pop().expect("three");
-        let high = certified(&cluster, &blocks[1]);
+        let mut blocks = propose_chain(&mut cluster, &[1, 2, 3]);
+        let last_block = blocks.pop().expect("three");
+        let high_qc = qc_for(&cluster, &blocks[1]);
         cluster.submit_to_all(2, 1);
         cluster.run_millis(10);
-        for other in [2, 3, 4] {
-            let vote = if other == 4 { None } else { Some(vote(&cluster, other, 3, last.hash())) };
-            let message = timeout(&cluster, other, 3, &high, None, vote);
-            cluster.deliver(node_id(other), node_id(REPLICA), message);
+
+        // The peers time out in view 3. Two of them attach their votes.
+        for peer in [2, 3, 4] {
+            let vote = if peer == 4 { None } else { Some(signed_vote(&cluster, peer, 3, last_block.hash())) };
+            let message = signed_timeout(&cluster, peer, 3, &high_qc, None, vote);
+            cluster.deliver_to_replica(peer, message);
             cluster.run_millis(2);
         }
-        let extends = |message: &Message| match message {
-            Message::Proposal(proposal) => Some(proposal.block.parent() == last.hash()),
+
+        let extends_last_block = |message: &Message| match message {
+            Message::Proposal(proposal) => Some(proposal.block.parent() == last_block.hash()),
             _ => None,
         };
-        let next = cluster.messages().find_map(extends);
-        assert_eq!(next, Some(!is_disabled), "the leader of view 4 follows the block of view 3");
+        assert_eq!(
+            cluster.messages().find_map(extends_last_block),
+            Some(!is_disabled),
+            "the leader of view 4 follows the block of view 3"
+        );
     }
 }
 
@@ -236,9 +251,11 @@ fn votes_in_timeouts_complete_silent_leaders_qc() {
 fn liveness_requires_votes_in_timeouts() {
     for is_disabled in [false, true] {
         let mut cluster =
-            start_with(4, 3, |config| config.rules = rules_with(Rule::HotStuffVotesInTimeouts, !is_disabled));
+            start_cluster_with(4, 3, |config| config.rules = rules_with(Rule::HotStuffVotesInTimeouts, !is_disabled));
         cluster.crash(4);
-        cluster.drop_messages(|from, to, message| (from, to) == (node_id(1), node_id(2)) && matches!(message, Message::Vote(_)));
+        cluster.drop_messages(|from, to, message| {
+            (from, to) == (node_id(1), node_id(2)) && matches!(message, Message::Vote(_))
+        });
         cluster.submit_to_all(1, 1);
         cluster.run_millis(20_000);
         assert_eq!(cluster.incomplete_count() > 0, is_disabled);
@@ -250,8 +267,9 @@ fn liveness_requires_votes_in_timeouts() {
 #[test]
 fn view_synchronization_requires_timeout_certificates() {
     for is_disabled in [false, true] {
-        let mut cluster =
-            start_with(4, 3, |config| config.rules = rules_with(Rule::HotStuffTimeoutCertificates, !is_disabled));
+        let mut cluster = start_cluster_with(4, 3, |config| {
+            config.rules = rules_with(Rule::HotStuffTimeoutCertificates, !is_disabled)
+        });
         cluster.crash(4);
         // Only one replica gets a request, so only its timer runs.
         cluster.request(node_id(3), &bundle(9, &[1], 1));
@@ -268,7 +286,7 @@ fn liveness_requires_capped_view_timeout() {
     for is_disabled in [false, true] {
         // A replica that skips silent leaders would not wait for the timeout.
         let rules = rules_with(Rule::HotStuffTimerIsCapped, !is_disabled).without(Rule::HotStuffSkipFaultyLeader);
-        let mut cluster = start_with(4, 3, |config| config.rules = rules);
+        let mut cluster = start_cluster_with(4, 3, |config| config.rules = rules);
         cluster.crash(2);
         cluster.submit_spaced(1..=40, 1_000);
         assert_eq!(cluster.incomplete_count() > 0, is_disabled);
@@ -278,46 +296,52 @@ fn liveness_requires_capped_view_timeout() {
 #[test]
 fn leader_proposes_once_per_view_across_restart() {
     let mut cluster = lone_replica(|_| {});
-    chain(&mut cluster, &[1, 2, 3]);
-    let before = cluster.sent.len();
+    propose_chain(&mut cluster, &[1, 2, 3]);
+    let sent_before = cluster.sent.len();
     cluster.submit_to_all(2, 1);
-    let third = {
+
+    // The QC of view 3 makes the replica propose in view 4.
+    let third_qc = {
         let blocks = cluster.instance(REPLICA).blocks();
-        certified(&cluster, blocks.iter().find(|block| block.view() == Term(3)).expect("proposed"))
+        qc_for(&cluster, blocks.iter().find(|block| block.view() == Term(3)).expect("proposed"))
     };
-    cluster.deliver(node_id(leader(3)), node_id(REPLICA), Message::Certificate(third));
+    cluster.deliver_to_replica(leader_of(3), Message::Certificate(third_qc));
     cluster.run_millis(3);
+
     cluster.restart(REPLICA);
     cluster.submit_to_all(2, 2);
     cluster.run_millis(20);
-    let mut proposed = Vec::new();
-    for (.., message) in &cluster.sent[before..] {
+
+    let mut proposed_hashes = Vec::new();
+    for (.., message) in &cluster.sent[sent_before..] {
         if let Message::Proposal(proposal) = message {
-            proposed.push(proposal.block.hash());
+            proposed_hashes.push(proposal.block.hash());
         }
     }
-    proposed.dedup();
-    assert_eq!(proposed.len(), 1, "one block of view 4");
+    proposed_hashes.dedup();
+    assert_eq!(proposed_hashes.len(), 1, "one block of view 4");
 }
 
 /// Without faults a decision takes a proposal, votes to the leader of the same view, and one certificate.
 #[test]
 fn each_view_takes_2n_minus_1_messages() {
     for nodes in sample_cases([4, 7, 10].into_iter()) {
-        let mut cluster = start(nodes, 1);
+        let mut cluster = start_cluster(nodes, 1);
         for number in 1..=400 {
             cluster.submit_to_all(1 + number % 8, number);
             cluster.run_millis(2);
         }
         cluster.run_millis(100);
         assert_eq!(cluster.incomplete_count(), 0);
-        let mut counts = std::collections::BTreeMap::<u64, [u32; 3]>::new();
+
+        // Count the proposals, votes and QCs of each view, in this order.
+        let mut counts = BTreeMap::<u64, [u32; 3]>::new();
         for message in cluster.messages() {
             let (view, kind) = match message {
                 Message::Proposal(proposal) => (proposal.block.view(), 0),
                 Message::Vote(vote) => (vote.view, 1),
                 Message::Certificate(certificate) => (certificate.view, 2),
-                other => panic!("nothing else is needed: {other:?}"),
+                unexpected => panic!("nothing else is needed: {unexpected:?}"),
             };
             counts.entry(view.0).or_default()[kind] += 1;
         }
@@ -330,20 +354,24 @@ fn each_view_takes_2n_minus_1_messages() {
 #[test]
 fn votes_are_bounded_and_view_jump_needs_proof() {
     let mut cluster = lone_replica(|_| {});
-    let first = chain(&mut cluster, &[1]).remove(0);
-    let high = certified(&cluster, &first);
+    let first_block = propose_chain(&mut cluster, &[1]).remove(0);
+    let high_qc = qc_for(&cluster, &first_block);
     for view in 2..200 {
-        let vote = vote(&cluster, 2, view, first.hash());
-        cluster.deliver(node_id(2), node_id(REPLICA), Message::Vote(vote));
-        let claim = timeout(&cluster, 2, view + 1, &high, None, None);
-        cluster.deliver(node_id(2), node_id(REPLICA), claim);
+        let vote = signed_vote(&cluster, 2, view, first_block.hash());
+        cluster.deliver_to_replica(2, Message::Vote(vote));
+        let unproven_timeout = signed_timeout(&cluster, 2, view + 1, &high_qc, None, None);
+        cluster.deliver_to_replica(2, unproven_timeout);
     }
+
     let replica = cluster.instance(REPLICA);
-    assert_eq!((replica.votes.len(), replica.pacemaker.len(), replica.view()), (2, 0, Term(1)));
-    let rejected = Event::Ignored { from: node_id(2), reason: IgnoreReason::Malformed };
-    assert_eq!(cluster.count(REPLICA, |event| *event == rejected), 198);
-    let proven = timeout(&cluster, 2, 40, &high, Some(timeout_certificate(&cluster, 39, 1)), None);
-    cluster.deliver(node_id(2), node_id(REPLICA), proven);
+    assert_eq!(replica.votes.len(), 2);
+    assert_eq!(replica.pacemaker.stored_timeouts(), 0);
+    assert_eq!(replica.view(), Term(1));
+    let rejection = Event::Ignored { from: node_id(2), reason: IgnoreReason::Malformed };
+    assert_eq!(cluster.count_own_events(REPLICA, |event| *event == rejection), 198);
+
+    let proven_timeout = signed_timeout(&cluster, 2, 40, &high_qc, Some(timeout_certificate(&cluster, 39, 1)), None);
+    cluster.deliver_to_replica(2, proven_timeout);
     assert_eq!(cluster.instance(REPLICA).view(), Term(40), "one message with its proof is enough");
 }
 
@@ -352,17 +380,22 @@ fn votes_are_bounded_and_view_jump_needs_proof() {
 #[test]
 fn replica_missing_certified_block_still_times_out() {
     let mut cluster = lone_replica(|_| {});
-    let lost = block(2, &certified(&cluster, &block(1, &genesis(), batch(&cluster, 1))), batch(&cluster, 2));
-    let unknown = certified(&cluster, &lost);
-    cluster.deliver(node_id(3), node_id(REPLICA), Message::Certificate(Arc::clone(&unknown)));
+    let missing_block = new_block(
+        2,
+        &qc_for(&cluster, &new_block(1, &genesis_qc(), numbered_batch(&cluster, 1))),
+        numbered_batch(&cluster, 2),
+    );
+    let missing_block_qc = qc_for(&cluster, &missing_block);
+    cluster.deliver_to_replica(3, Message::Certificate(Arc::clone(&missing_block_qc)));
     cluster.submit_to_all(1, 1);
     cluster.run_millis(300);
+
     let timeout_views = |message: &Message| match message {
         Message::Timeout(timeout) => Some((timeout.view, timeout.high.view)),
         _ => None,
     };
     assert_eq!(cluster.messages().find_map(timeout_views), Some((Term(3), Term(2))));
     let fetches = cluster.sent.iter().filter(|(.., message)| matches!(message, Message::Fetch(_)));
-    let peers: std::collections::BTreeSet<_> = fetches.map(|(_, to, _)| *to).collect();
+    let peers: BTreeSet<_> = fetches.map(|(_, to, _)| *to).collect();
     assert_eq!(peers.len(), 3, "the block is requested from each peer in turn");
 }

@@ -41,7 +41,7 @@ impl<R: Rules> Rounds<R> {
         if link.sequence() <= pipeline_end {
             return true;
         }
-        let excess_bytes: u64 = self.chain.following(pipeline_end).map(|stored| stored.batch().bytes()).sum();
+        let excess_bytes: u64 = self.chain.links_after(pipeline_end).map(|stored| stored.batch().bytes()).sum();
         excess_bytes + link.batch().bytes() <= self.snapshots.window_bytes()
     }
 
@@ -60,11 +60,11 @@ impl<R: Rules> Rounds<R> {
         settings.pipeline.saturating_mul(settings.max_batch_bytes).into()
     }
 
-    /// The links after `last` that fit in one retransmission. The last one may exceed the size of a pipeline.
-    pub(super) fn links_to_resend(&self, last: Sequence) -> Vec<Arc<ChainLink>> {
+    /// The links after `peer_last` that fit in one retransmission. The last one may exceed the size of a pipeline.
+    pub(super) fn links_to_resend(&self, peer_last: Sequence) -> Vec<Arc<ChainLink>> {
         let mut links = Vec::new();
         let mut bytes = 0;
-        for link in self.chain.following(last).take(MAX_LINKS_PER_RESPONSE) {
+        for link in self.chain.links_after(peer_last).take(MAX_LINKS_PER_RESPONSE) {
             links.push(Arc::clone(link));
             bytes += link.batch().bytes();
             if bytes > self.pipeline_bytes() {

@@ -23,11 +23,12 @@ impl<R: Rules> Rounds<R> {
     /// Whether this replica is waiting for messages from its peers.
     pub(super) fn is_waiting(&self) -> bool {
         let is_behind = self.committed < self.stable_sequence() || self.snapshots.fetch_target_sequence().is_some();
-        if self.is_silent() {
+        if self.has_stopped_participating() {
             return self.missing_history.is_some() || is_behind;
         }
         let is_changing_term = !self.is_active || !self.is_aligned || self.wished_term > self.term;
-        let has_work = self.chain.last() > self.committed || self.timers.pending_work(&self.kernel.pool).is_some();
+        let has_work =
+            self.chain.last_sequence() > self.committed || self.timers.pending_work(&self.kernel.pool).is_some();
         is_behind || is_changing_term || has_work
     }
 
@@ -41,37 +42,38 @@ impl<R: Rules> Rounds<R> {
             active: self.is_active && self.is_aligned,
             stable: self.stable_sequence(),
             committed: self.committed,
-            last: if self.is_aligned { self.chain.last() } else { self.committed },
+            last: if self.is_aligned { self.chain.last_sequence() } else { self.committed },
         };
         self.broadcast(&Message::StatusReport(report), None, out);
-        if self.wished_term > self.term && !self.is_silent() {
+
+        if self.wished_term > self.term && !self.has_stopped_participating() {
             self.broadcast_wishes(out);
         }
         self.cast_vote(now, out);
         self.fetch_links(out);
-        if self.leads() && self.is_aligned {
-            self.heartbeat(None, out);
+        if self.is_leading() && self.is_aligned {
+            self.send_heartbeat(None, out);
         }
-        self.resend_checkpoint(out);
-        self.relay_again(out);
+        self.resend_checkpoint_vote(out);
+        self.forward_pending_requests(out);
         self.fetch_initial_state(out);
     }
 
     /// Forwards new requests to the leader.
-    pub(super) fn relay(&self, bundles: Vec<Arc<Bundle>>, out: &mut Effects) {
-        let Some(leader) = self.relay_target() else { return };
+    pub(super) fn forward_requests(&self, bundles: Vec<Arc<Bundle>>, out: &mut Effects) {
+        let Some(leader) = self.forwarding_target() else { return };
         self.kernel.forward(leader, bundles, |bundles| Message::Requests(bundles, self.committed), out);
     }
 
     /// Forwards the oldest pending requests that the leader has not proposed.
-    fn relay_again(&mut self, out: &mut Effects) {
-        let Some(leader) = self.relay_target() else { return };
-        let is_idle = self.chain.last() <= self.committed;
+    fn forward_pending_requests(&mut self, out: &mut Effects) {
+        let Some(leader) = self.forwarding_target() else { return };
+        let is_idle = self.chain.last_sequence() <= self.committed;
         self.kernel.forward_again(leader, is_idle, |bundles| Message::Requests(bundles, self.committed), out);
     }
 
     /// The leader, if this replica is one of its active followers.
-    fn relay_target(&self) -> Option<NodeId> {
+    fn forwarding_target(&self) -> Option<NodeId> {
         self.active_leader().filter(|leader| *leader != self.kernel.id)
     }
 
@@ -89,14 +91,16 @@ impl<R: Rules> Rounds<R> {
             self.timers.poll_soon(now);
         }
 
-        let voters = self.quorum.voters().len();
+        let voter_count = self.quorum.voters().len();
         let interval = self.response_interval();
-        let Some(index) = self.index_of(from) else { return self.ignore(from, IgnoreReason::NotNeeded, out) };
-        if !self.status_limiter.try_acquire(index, voters, now, interval) || !self.kernel.budget.admit(now.mono, from) {
+        let Some(index) = self.voter_index(from) else { return self.ignore(from, IgnoreReason::NotNeeded, out) };
+        if !self.status_limiter.try_acquire(index, voter_count, now, interval)
+            || !self.kernel.budget.admit(now.mono, from)
+        {
             return self.ignore(from, IgnoreReason::NotNeeded, out);
         }
 
-        // The wishes or the votes that lead to the current term.
+        // Send the wishes or the votes that lead to the current term.
         if report.term < self.term && !self.is_active {
             self.broadcast_wishes(out);
         }
@@ -109,7 +113,7 @@ impl<R: Rules> Rounds<R> {
             }
         }
 
-        // The stable checkpoint.
+        // Send the stable checkpoint.
         let needs_pruned_links =
             self.chain.hash_at(report.committed).is_none() && report.committed < self.stable_sequence();
         let lacks_checkpoint = needs_pruned_links || report.stable < self.stable_sequence();
@@ -117,44 +121,47 @@ impl<R: Rules> Rounds<R> {
             out.send(from, Message::Stable(Box::new((**stable).clone())), None);
         }
 
-        // The links. A follower that has them needs only their certificate, which the heartbeat carries.
-        let is_own_follower = self.leads() && self.is_aligned && report.term == self.term;
+        // Send the links. A follower that has them needs only their certificate, which the heartbeat carries.
+        let is_own_follower = self.is_leading() && self.is_aligned && report.term == self.term;
         let is_heartbeat_enough = is_own_follower && report.active && report.last >= self.committed;
         if !is_heartbeat_enough {
-            self.send_decided(from, report.committed, out);
+            self.send_committed_links(from, report.committed, out);
         }
         if is_own_follower {
-            self.heartbeat(Some((from, report.last)), out);
+            self.send_heartbeat(Some((from, report.last)), out);
         }
     }
 
     /// Sends the committed links after `after`, as one message per commit certificate.
-    fn send_decided(&mut self, to: NodeId, mut after: Sequence, out: &mut Effects) {
+    fn send_committed_links(&mut self, to: NodeId, mut after: Sequence, out: &mut Effects) {
         let max_bytes = u64::from(self.config.settings.max_batch_bytes);
         // A replica that is behind must be able to execute links faster than the cluster commits more.
         let max_links = MAX_LINKS_PER_RESPONSE.max(self.window() as usize);
-        let mut count = 0;
+        let mut link_count = 0;
         let mut bytes = 0;
         // If the first link was lost, the peer is behind and needs the latest ones too.
-        let position = after.next().0;
-        let mut commits = Retransmission::new(Stream::Commits, self.committed.0);
-        for committed in self.commits.iter().filter(|committed| committed.mark.sequence <= self.committed) {
-            if committed.mark.sequence <= after || self.chain.hash_at(after).is_none() {
+        let first_missing = after.next().0;
+        let mut response = Retransmission::new(Stream::Commits, self.committed.0);
+        for certificate in
+            self.commit_certificates.iter().filter(|certificate| certificate.mark.sequence <= self.committed)
+        {
+            if certificate.mark.sequence <= after || self.chain.hash_at(after).is_none() {
                 continue;
             }
-            if count > max_links || bytes > max_bytes {
+            if link_count > max_links || bytes > max_bytes {
                 break;
             }
-            let through = committed.mark.sequence;
+
+            let through = certificate.mark.sequence;
             let links: Vec<Arc<ChainLink>> =
-                self.chain.following(after).take_while(|link| link.sequence() <= through).cloned().collect();
-            count += links.len();
+                self.chain.links_after(after).take_while(|link| link.sequence() <= through).cloned().collect();
+            link_count += links.len();
             bytes += links.iter().map(|link| link.batch().bytes()).sum::<u64>();
             after = through;
-            let committed = Arc::clone(committed);
-            commits.push(position, wire_bytes(&links), Message::Decided(Box::new(Decided { links, committed })));
+            let decided = Decided { links, committed: Arc::clone(certificate) };
+            response.push(first_missing, wire_bytes(&decided.links), Message::Decided(Box::new(decided)));
         }
-        self.kernel.respond(to, commits, None, out);
+        self.kernel.respond(to, response, None, out);
     }
 
     /// Handles links with a commit certificate. They replace any conflicting links of this replica.
@@ -181,13 +188,15 @@ impl<R: Rules> Rounds<R> {
 
     /// Responds with the links after `after` that lead to `hash`, if this replica has all of them.
     pub(super) fn on_fetch_links(&mut self, now: Now, from: NodeId, hash: Hash256, after: Sequence, out: &mut Effects) {
-        let voters = self.quorum.voters().len();
+        let voter_count = self.quorum.voters().len();
         let interval = self.response_interval();
-        let Some(index) = self.index_of(from) else { return self.ignore(from, IgnoreReason::NotNeeded, out) };
-        if !self.link_limiter.try_acquire(index, voters, now, interval) || !self.kernel.budget.admit(now.mono, from) {
+        let Some(index) = self.voter_index(from) else { return self.ignore(from, IgnoreReason::NotNeeded, out) };
+        if !self.link_limiter.try_acquire(index, voter_count, now, interval)
+            || !self.kernel.budget.admit(now.mono, from)
+        {
             return self.ignore(from, IgnoreReason::NotNeeded, out);
         }
-        if let Some(path) = self.chain.path(hash, after) {
+        if let Some(path) = self.chain.path_to(hash, after) {
             let links = Retransmission::single(Stream::Bodies, 0, wire_bytes(&path), Message::Links(path));
             self.kernel.respond(from, links, None, out);
         }

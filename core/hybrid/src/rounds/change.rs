@@ -30,7 +30,7 @@ impl<R: Rules> Rounds<R> {
     /// The last sequence number and the next members, if the epoch has ended.
     #[must_use]
     pub fn ended(&self) -> Option<(Sequence, &Membership)> {
-        self.ended.as_ref().map(|(sequence, members)| (*sequence, members))
+        self.epoch_end.as_ref().map(|(sequence, members)| (*sequence, members))
     }
 
     /// The epoch's final state, once the snapshot is taken.
@@ -42,29 +42,29 @@ impl<R: Rules> Rounds<R> {
 
     /// Whether the epoch has ended and no further links are executed.
     pub(super) fn has_epoch_ended(&self) -> bool {
-        self.ended.is_some() && self.on(Rule::EpochEndsAtChange)
+        self.epoch_end.is_some() && self.on(Rule::EpochEndsAtChange)
     }
 
     /// Whether the epoch ends at `sequence`.
-    pub(super) fn is_end(&self, sequence: Sequence) -> bool {
-        self.ended.as_ref().is_some_and(|(end, _)| *end == sequence)
+    pub(super) fn is_final_sequence(&self, sequence: Sequence) -> bool {
+        self.epoch_end.as_ref().is_some_and(|(end, _)| *end == sequence)
     }
 
     /// Records the end of the epoch if this executed link contains a valid membership change. Also called during
     /// recovery.
-    pub(super) fn check_for_change(&mut self, link: &ChainLink, on_invalid: impl FnMut(InvalidChange)) {
+    pub(super) fn record_end_if_final(&mut self, link: &ChainLink, on_invalid: impl FnMut(InvalidChange)) {
         let supports_changes = self.config.epoch.is_some() && era_of(self.kernel.domain.instance) < MAX_ERA;
-        if self.ended.is_none() && supports_changes {
-            let next_members =
-                self.kernel.next_epoch_members(link.batch(), !self.on(Rule::EpochChangeByOperatorOnly), on_invalid);
-            self.ended = next_members.map(|members| (link.sequence(), members));
+        if self.epoch_end.is_none() && supports_changes {
+            let accepts_any_client = !self.on(Rule::EpochChangeByOperatorOnly);
+            let next_members = self.kernel.next_epoch_members(link.batch(), accepts_any_client, on_invalid);
+            self.epoch_end = next_members.map(|members| (link.sequence(), members));
         }
     }
 
-    /// Like `check_for_change`, but also emits events for the result.
-    pub(super) fn execute_change(&mut self, link: &ChainLink, out: &mut Effects) {
-        let had_ended = self.ended.is_some();
-        self.check_for_change(link, |reason| out.note(|| epoch::Event::ChangeVoid { reason }.into()));
+    /// Like `record_end_if_final`, but also emits events for the result.
+    pub(super) fn execute_membership_change(&mut self, link: &ChainLink, out: &mut Effects) {
+        let had_ended = self.epoch_end.is_some();
+        self.record_end_if_final(link, |reason| out.note(|| epoch::Event::ChangeVoid { reason }.into()));
         if !had_ended && let Some((sequence, members)) = self.ended() {
             let epoch = self.kernel.domain.configuration;
             out.note(|| epoch::Event::Ended { epoch, sequence, voters: members.voters.clone() }.into());
@@ -72,7 +72,7 @@ impl<R: Rules> Rounds<R> {
     }
 
     /// The pending requests that this replica does not know to be executed.
-    pub fn waiting(&self) -> impl Iterator<Item = &Arc<Bundle>> {
+    pub fn pending_bundles(&self) -> impl Iterator<Item = &Arc<Bundle>> {
         self.kernel.pool.pending_bundles()
     }
 
@@ -94,7 +94,7 @@ impl<R: Rules> Rounds<R> {
 
     /// Whether `node` may have this epoch's initial state, even if it is no longer a voter.
     #[must_use]
-    pub fn is_source(&self, node: NodeId) -> bool {
+    pub fn is_initial_state_source(&self, node: NodeId) -> bool {
         self.config.root().is_some_and(|root| root.sources.contains(&node))
     }
 
@@ -121,11 +121,11 @@ impl<R: Rules> Rounds<R> {
     }
 
     /// After a restart, looks for the epoch's end among the committed links after the stable checkpoint.
-    pub(super) fn recover_end(&mut self) {
+    pub(super) fn recover_epoch_end(&mut self) {
         let committed = self.committed;
-        let links: Vec<Arc<ChainLink>> = self.chain.following(self.stable_sequence()).cloned().collect();
+        let links: Vec<Arc<ChainLink>> = self.chain.links_after(self.stable_sequence()).cloned().collect();
         for link in links.iter().take_while(|link| link.sequence() <= committed) {
-            self.check_for_change(link, |_| ());
+            self.record_end_if_final(link, |_| ());
         }
     }
 

@@ -15,15 +15,15 @@ use super::{Effects, Rounds};
 
 impl<R: Rules> Rounds<R> {
     /// On a stopped replica, executes the available history up to `end` and requests the rest.
-    pub fn conclude(&mut self, now: Now, end: Option<Mark>, out: &mut Effects) {
+    pub fn execute_final_history(&mut self, now: Now, end: Option<Mark>, out: &mut Effects) {
         let Some(end) = end else { return };
-        if end.sequence <= self.committed || !self.stopped {
+        if end.sequence <= self.committed || !self.is_stopped {
             return;
         }
 
         // The history may end in links that this replica has truncated but retained.
         if !self.chain.contains(&end)
-            && let Some(path) = self.chain.path(end.hash, self.committed)
+            && let Some(path) = self.chain.path_to(end.hash, self.committed)
             && self.extends_committed(&path)
         {
             self.replace_uncommitted(&path);
@@ -31,7 +31,7 @@ impl<R: Rules> Rounds<R> {
 
         if self.chain.contains(&end) {
             self.missing_history = None;
-            self.truncate(end.sequence.0);
+            self.truncate_after(end.sequence);
             self.execute_through(end.sequence, out);
         } else if self.missing_history != Some(end.hash) {
             self.missing_history = Some(end.hash);
@@ -39,12 +39,12 @@ impl<R: Rules> Rounds<R> {
         } else {
             return;
         }
-        self.follow_up(now, out);
+        self.finish_step(now, out);
     }
 
     /// Whether the replica has its stable checkpoint's state and has executed the history up to `end`.
     #[must_use]
-    pub fn has_concluded(&self, end: Option<Mark>) -> bool {
+    pub fn has_executed_final_history(&self, end: Option<Mark>) -> bool {
         self.committed >= self.stable_sequence() && end.is_none_or(|end| self.committed >= end.sequence)
     }
 
@@ -65,11 +65,11 @@ impl<R: Rules> Rounds<R> {
     /// Stops applying entries and responding to clients, so that another protocol can take over. Returns the pending
     /// requests.
     pub fn retire(&mut self) -> Vec<Arc<Bundle>> {
-        let waiting = self.kernel.pool.pending_bundles().cloned().collect();
+        let pending_requests = self.kernel.pool.pending_bundles().cloned().collect();
         self.kernel.pool.clear();
         self.snapshots.cancel_transfer_through(Sequence::MAX);
-        self.retired = true;
+        self.is_retired = true;
         self.kernel.apply_requested = LogIndex::MAX;
-        waiting
+        pending_requests
     }
 }

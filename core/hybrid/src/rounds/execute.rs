@@ -22,26 +22,28 @@ impl<R: Rules> Rounds<R> {
         {
             if self.has_epoch_ended() {
                 // This link comes after the end of the epoch, so it produces no entries.
-                self.kernel.persist.changed();
+                self.kernel.persist.mark_changed();
                 self.committed = link.sequence();
                 continue;
             }
 
             let sequence = link.sequence();
             let previous_index = self.kernel.log.last_index();
-            let count = self.kernel.append(link.batch(), link.origin(), self.kernel.log_time);
-            if !out.check(count == link.entries(), "an executed batch appends the expected number of entries") {
+            let entry_count = self.kernel.append(link.batch(), link.origin(), self.kernel.log_time);
+            if !out.check(entry_count == link.entry_count(), "an executed batch appends the expected number of entries")
+            {
                 return;
             }
             self.committed = sequence;
-            self.execute_change(&link, out);
+            self.execute_membership_change(&link, out);
+
             let last = self.kernel.log.last_index();
             self.snapshots.count_batch(sequence, link.batch().bytes(), self.stable_sequence());
             let execution = Execution { sequence, last, hash: link.hash() };
             self.snapshots.on_executed(&mut self.kernel, execution, Some(previous_index));
-            out.note(|| Event::Executed { sequence, entries: count, last }.into());
+            out.note(|| Event::Executed { sequence, entries: entry_count, last }.into());
         }
-        self.chain.settle(self.committed);
+        self.chain.drop_retained_through(self.committed);
     }
 
     pub(super) fn on_applied(&mut self, through: LogIndex, results: Vec<ApplyResult>, out: &mut Effects) {

@@ -54,7 +54,7 @@ pub struct HardState {
 impl HardState {
     /// The sequence number of the stable checkpoint.
     #[must_use]
-    pub fn low(&self) -> Sequence {
+    pub fn stable_sequence(&self) -> Sequence {
         self.stable.as_ref().map_or(Sequence(0), |stable| stable.proof.checkpoint.sequence)
     }
 }
@@ -83,7 +83,7 @@ impl Hard for HardState {
         }
         self.links.extend(links);
         self.kept.extend(kept);
-        let pruned_through = self.low().min(committed);
+        let pruned_through = self.stable_sequence().min(committed);
         self.links.retain(|link| link.sequence() > pruned_through);
         self.kept.retain(|link| link.sequence() > committed);
     }
@@ -101,21 +101,25 @@ mod tests {
 
     use super::*;
 
-    fn link(origin: u64, sequence: u64) -> Arc<ChainLink> {
+    fn empty_link(origin: u64, sequence: u64) -> Arc<ChainLink> {
         Arc::new(ChainLink::new(Term(origin), Sequence(sequence), Hash256::ZERO, Batch::null()))
     }
 
     #[test]
     fn merge_truncates_before_appending() {
-        let mut hard = HardState { links: vec![link(1, 1), link(1, 2), link(1, 3)], ..HardState::default() };
-        let kept = vec![link(1, 3)];
+        let mut hard =
+            HardState { links: vec![empty_link(1, 1), empty_link(1, 2), empty_link(1, 3)], ..HardState::default() };
+        let kept = vec![empty_link(1, 3)];
         let cut = Some(Sequence(2));
-        let links = vec![link(2, 3)];
+        let links = vec![empty_link(2, 3)];
         hard.merge(HardState { term: Term(2), cut, links, kept, ..HardState::default() });
+
         let positions: Vec<_> = hard.links.iter().map(|link| (link.origin().0, link.sequence().0)).collect();
         assert_eq!(positions, [(1, 1), (1, 2), (2, 3)]);
         assert_eq!(hard.kept.len(), 1);
         assert_eq!(hard.term, Term(2));
+
+        // A commit drops the retained links that it covers.
         hard.merge(HardState { committed: Sequence(3), ..HardState::default() });
         assert_eq!((hard.links.len(), hard.kept.len()), (3, 0), "the sequence number is decided");
     }

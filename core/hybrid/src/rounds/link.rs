@@ -98,7 +98,7 @@ impl ChainLink {
 
     /// Returns the number of log entries that the link produces: one per request, or one if the batch is empty.
     #[must_use]
-    pub fn entries(&self) -> u64 {
+    pub fn entry_count(&self) -> u64 {
         (self.batch.len() as u64).max(1)
     }
 }
@@ -111,20 +111,21 @@ mod tests {
 
     use super::*;
 
-    fn batch(time: u64) -> Batch {
+    fn empty_batch_at(time: u64) -> Batch {
         Batch::new(Some(WallTime(time)), Vec::new())
     }
 
     #[test]
     fn link_hash_covers_all_fields_and_parent() {
-        let link = ChainLink::new(Term(1), Sequence(2), Hash256::ZERO, batch(3));
-        let others = [
-            ChainLink::new(Term(2), Sequence(2), Hash256::ZERO, batch(3)),
-            ChainLink::new(Term(1), Sequence(3), Hash256::ZERO, batch(3)),
-            ChainLink::new(Term(1), Sequence(2), Hash256([1; 32]), batch(3)),
-            ChainLink::new(Term(1), Sequence(2), Hash256::ZERO, batch(4)),
+        let link = ChainLink::new(Term(1), Sequence(2), Hash256::ZERO, empty_batch_at(3));
+        let variants = [
+            ChainLink::new(Term(2), Sequence(2), Hash256::ZERO, empty_batch_at(3)),
+            ChainLink::new(Term(1), Sequence(3), Hash256::ZERO, empty_batch_at(3)),
+            ChainLink::new(Term(1), Sequence(2), Hash256([1; 32]), empty_batch_at(3)),
+            ChainLink::new(Term(1), Sequence(2), Hash256::ZERO, empty_batch_at(4)),
         ];
-        assert!(others.iter().all(|other| other.hash() != link.hash()));
+        assert!(variants.iter().all(|variant| variant.hash() != link.hash()));
+
         let bytes = postcard::to_allocvec(&link).unwrap();
         assert_eq!(postcard::from_bytes::<ChainLink>(&bytes).unwrap(), link);
     }
@@ -133,18 +134,19 @@ mod tests {
     fn ack_signature_covers_all_fields() {
         let domain = Domain { cluster: CLUSTER, configuration: 0, instance: 0, family: Family::Hybrid };
         let mark = Mark { term: Term(0), sequence: Sequence(0), hash: Hash256::ZERO };
-        let other = Hash256([1; 32]);
+        let other_hash = Hash256([1; 32]);
         let marks = [
             mark,
             Mark { term: Term(1), ..mark },
             Mark { sequence: Sequence(1), ..mark },
-            Mark { hash: other, ..mark },
+            Mark { hash: other_hash, ..mark },
         ];
+
         let mut statements = Vec::new();
         for mark in marks {
             statements.push(mark.acknowledge(&domain, None));
-            for named in marks {
-                statements.push(mark.acknowledge(&domain, Some(named)));
+            for confirmed in marks {
+                statements.push(mark.acknowledge(&domain, Some(confirmed)));
             }
         }
         for (index, statement) in statements.iter().enumerate() {

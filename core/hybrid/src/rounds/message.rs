@@ -33,7 +33,7 @@ pub struct Ack {
 }
 
 impl Ack {
-    fn claim(&self, domain: &Domain, signer: NodeId) -> SignatureCheck {
+    fn signature_check(&self, domain: &Domain, signer: NodeId) -> SignatureCheck {
         let statement = self.mark.acknowledge(domain, self.named);
         SignatureCheck { by: Identity::Node(signer), statement, signature: self.signature }
     }
@@ -58,7 +58,7 @@ pub struct Committed {
 }
 
 /// Whether the acknowledgements come from a quorum, sorted by voter and without duplicates.
-fn is_quorum(acks: &[(NodeId, Ack)], quorum: &ByzantineQuorum) -> bool {
+fn is_ack_quorum(acks: &[(NodeId, Ack)], quorum: &ByzantineQuorum) -> bool {
     acks.len() <= quorum.voters().len()
         && acks.is_sorted_by(|(a, _), (b, _)| a < b)
         && quorum.is_quorum(acks.iter().map(|(voter, _)| *voter))
@@ -69,32 +69,32 @@ impl Prepared {
     #[must_use]
     pub fn has_quorum(&self, quorum: &ByzantineQuorum) -> bool {
         self.mark.is_in_range()
-            && is_quorum(&self.acks, quorum)
+            && is_ack_quorum(&self.acks, quorum)
             && self.acks.iter().all(|(_, ack)| ack.mark == self.mark)
     }
 
     /// Lists the signatures to verify.
     pub fn claims(&self, domain: &Domain, claims: &mut Vec<SignatureCheck>) {
-        claims.extend(self.acks.iter().map(|(voter, ack)| ack.claim(domain, *voter)));
+        claims.extend(self.acks.iter().map(|(voter, ack)| ack.signature_check(domain, *voter)));
     }
 }
 
 impl Committed {
-    /// Whether a quorum confirms the prepare certificate for `mark`. Does not verify signatures. If `own_term` is set,
-    /// only acknowledgements from the mark's term count: a node that confirms the certificate in a later term may have
-    /// voted without it in between.
+    /// Whether a quorum confirms the prepare certificate for `mark`. Does not verify signatures. If `requires_own_term`
+    /// is set, only acknowledgements from the mark's term count: a node that confirms the certificate in a later term
+    /// may have voted without it in between.
     #[must_use]
-    pub fn has_quorum(&self, quorum: &ByzantineQuorum, own_term: bool) -> bool {
+    pub fn has_quorum(&self, quorum: &ByzantineQuorum, requires_own_term: bool) -> bool {
         let confirms = |ack: &Ack| {
-            let is_term_allowed = !own_term || ack.mark.term == self.mark.term;
+            let is_term_allowed = !requires_own_term || ack.mark.term == self.mark.term;
             ack.named == Some(self.mark) && is_term_allowed
         };
-        self.mark.is_in_range() && is_quorum(&self.acks, quorum) && self.acks.iter().all(|(_, ack)| confirms(ack))
+        self.mark.is_in_range() && is_ack_quorum(&self.acks, quorum) && self.acks.iter().all(|(_, ack)| confirms(ack))
     }
 
     /// Lists the signatures to verify.
     pub fn claims(&self, domain: &Domain, claims: &mut Vec<SignatureCheck>) {
-        claims.extend(self.acks.iter().map(|(voter, ack)| ack.claim(domain, *voter)));
+        claims.extend(self.acks.iter().map(|(voter, ack)| ack.signature_check(domain, *voter)));
     }
 }
 
@@ -189,7 +189,7 @@ impl TermProof {
 
     /// The highest certificate among the votes, by term and then by sequence number.
     #[must_use]
-    pub fn start(&self) -> Option<&Arc<Prepared>> {
+    pub fn highest_prepared(&self) -> Option<&Arc<Prepared>> {
         self.votes.iter().filter_map(|vote| vote.prepared.as_ref()).max_by_key(|prepared| prepared.mark.rank())
     }
 }
@@ -224,9 +224,9 @@ impl Stable {
     /// Returns the checkpoint from which an epoch's first two-round instance starts. The voters of this epoch have not
     /// signed it.
     #[must_use]
-    pub(crate) fn of_epoch(root: &Root, domain: &Domain) -> Self {
+    pub(crate) fn from_epoch_root(root: &Root, domain: &Domain) -> Self {
         let checkpoint = root.stable.checkpoint;
-        Self { proof: (*root.stable).clone(), chain: crate::root(checkpoint, domain).chain }
+        Self { proof: (*root.stable).clone(), chain: crate::era_root_checkpoint(checkpoint, domain).chain }
     }
 
     /// Whether a quorum has signed this checkpoint, or it equals `root`, the epoch's initial checkpoint.
@@ -354,7 +354,7 @@ impl Message {
                 }
             }
             Self::Append(append) => {
-                claims.push(append.ack.claim(domain, from));
+                claims.push(append.ack.signature_check(domain, from));
                 if let Some(prepared) = &append.prepared {
                     prepared.claims(domain, claims);
                 }
@@ -363,7 +363,7 @@ impl Message {
                 }
                 link_claims(&append.links, domain.cluster, claims);
             }
-            Self::Ack(ack) => claims.push(ack.claim(domain, from)),
+            Self::Ack(ack) => claims.push(ack.signature_check(domain, from)),
             Self::Wishes(wishes) => {
                 for (signer, wish) in wishes {
                     let statement = Wish::statement(domain, wish.term);

@@ -65,7 +65,7 @@ use quorumscope_base::types::{LogIndex, MonoTime, NodeId, Now, Sequence, Term, W
 use quorumscope_bft::internal::{Kernel, LeaderMonitor, RateLimiter, Snapshots, Timers, Watermarks, reject_unsigned};
 use quorumscope_bft::{Bundle, ReplicaEvent, batch, bundle_claims};
 use quorumscope_pbft::Config;
-use replicate::Tally;
+use replicate::AckTally;
 pub use status::{LinkStatus, ReplicaStatus};
 use terms::Ballots;
 #[cfg(test)]
@@ -99,24 +99,24 @@ pub struct Rounds<R: Rules = AllOn> {
     /// The hash of the history from which the term continues, while its links are being fetched.
     missing_history: Option<Hash256>,
     /// Whether the replica has permanently stopped acknowledging, voting and leading.
-    stopped: bool,
+    is_stopped: bool,
     /// The replica's stop statement, once it has stopped.
-    statement: Option<Arc<Stop>>,
+    stop_statement: Option<Arc<Stop>>,
     /// Whether another protocol has taken over.
-    retired: bool,
+    is_retired: bool,
     /// The convicted replicas, which never lead.
     convicted: Vec<NodeId>,
     /// The epoch's initial checkpoint, in the epoch's first era.
     initial_checkpoint: Option<Arc<Stable>>,
     /// The last sequence number and the next members, if the epoch has ended.
-    ended: Option<(Sequence, Membership)>,
+    epoch_end: Option<(Sequence, Membership)>,
 
     chain: Chain,
     /// The last history that this replica has acknowledged.
-    accepted: Option<Mark>,
+    last_acknowledged: Option<Mark>,
     /// The highest prepare certificate.
     prepared: Option<Arc<Prepared>>,
-    tally: Tally,
+    tally: AckTally,
     /// The leader's own acknowledgements that are not durable yet.
     own_acks: VecDeque<(WriteId, Ack)>,
     /// The links that the leader has not broadcast yet.
@@ -135,17 +135,17 @@ pub struct Rounds<R: Rules = AllOn> {
     /// The latest commit certificate.
     last_commit: Option<Arc<Committed>>,
     /// The commit certificates of the links in memory.
-    commits: VecDeque<Arc<Committed>>,
+    commit_certificates: VecDeque<Arc<Committed>>,
 
     stable: Option<Arc<Stable>>,
     snapshots: Snapshots,
     /// Each peer's latest vote for a checkpoint that this replica has not reached.
-    early_checkpoints: Vec<CheckpointVote>,
+    early_checkpoint_votes: Vec<CheckpointVote>,
 
     timers: Timers,
     progress: timers::Progress,
     late_terms: timers::LateTerms,
-    monitor: LeaderMonitor,
+    leader_monitor: LeaderMonitor,
     /// The per-peer rate limit for responses to status reports.
     status_limiter: RateLimiter,
     /// The per-peer rate limit for responses to link requests.
@@ -157,13 +157,16 @@ impl<R: Rules> Rounds<R> {
     /// See [`protocol::Protocol::check_invariants`].
     pub(crate) fn check_invariants(&self) -> Result<(), &'static str> {
         // After `retire`, the log and the state machine belong to PBFT.
-        if !self.config.rules.all_on() || self.retired {
+        if !self.config.rules.all_on() || self.is_retired {
             return Ok(());
         }
         self.kernel.check_invariants()?;
-        require(self.committed <= self.chain.last(), "the committed links are in the history")?;
-        require(self.accepted.is_none_or(|mark| mark.term <= self.term), "nothing is acknowledged in a later term")?;
-        require(self.stopped || self.statement.is_none(), "a replica stops before it says so")
+        require(self.committed <= self.chain.last_sequence(), "the committed links are in the history")?;
+        require(
+            self.last_acknowledged.is_none_or(|mark| mark.term <= self.term),
+            "nothing is acknowledged in a later term",
+        )?;
+        require(self.is_stopped || self.stop_statement.is_none(), "a replica stops before it says so")
     }
 
     /// Returns the signature domain of this instance.
@@ -189,7 +192,7 @@ impl<R: Rules> Rounds<R> {
             Input::Written(write_id) => self.kernel.persist.mark_durable(write_id),
             Input::Applied { through, results } => self.on_applied(through, results, out),
             Input::SnapshotTaken(taken) => self.on_snapshot_taken(now, *taken, out),
-            Input::ExpiryAt(at) => self.kernel.expiry = at,
+            Input::ExpiryAt(expiry) => self.kernel.expiry = expiry,
             Input::Forged { from } => out.note(|| Event::Forged { from }.into()),
             Input::Propose(_) | Input::Read(_) => reject_unsigned(&input, out),
             Input::TakeSnapshot => self.snapshots.request_store(),
@@ -200,7 +203,7 @@ impl<R: Rules> Rounds<R> {
             | Input::Projected { .. }
             | Input::TransferLeadership { .. } => {}
         }
-        self.follow_up(now, out);
+        self.finish_step(now, out);
     }
 
     /// Returns the earliest timer deadline. See [`Protocol::next_deadline`](protocol::Protocol::next_deadline).
@@ -238,7 +241,7 @@ impl<R: Rules> Rounds<R> {
 
     /// Returns the latest commit certificate of this instance, if any.
     #[must_use]
-    pub fn proof(&self) -> Option<&Arc<Committed>> {
+    pub fn last_commit_certificate(&self) -> Option<&Arc<Committed>> {
         self.last_commit.as_ref()
     }
 
@@ -254,13 +257,13 @@ impl<R: Rules> Rounds<R> {
         self.leader_of(self.term)
     }
 
-    fn leads(&self) -> bool {
-        self.is_active && !self.is_silent() && self.leader() == Some(self.kernel.id)
+    fn is_leading(&self) -> bool {
+        self.is_active && !self.has_stopped_participating() && self.leader() == Some(self.kernel.id)
     }
 
     /// Whether the replica has stopped acknowledging, voting and leading.
-    fn is_silent(&self) -> bool {
-        self.stopped && self.on(Rule::HybridStopEndsAcks)
+    fn has_stopped_participating(&self) -> bool {
+        self.is_stopped && self.on(Rule::HybridStopEndsAcks)
     }
 
     fn on(&self, rule: Rule) -> bool {
@@ -283,7 +286,7 @@ impl<R: Rules> Rounds<R> {
         self.watermarks().contains(sequence)
     }
 
-    fn index_of(&self, voter: NodeId) -> Option<usize> {
+    fn voter_index(&self, voter: NodeId) -> Option<usize> {
         self.quorum.voters().binary_search(&voter).ok()
     }
 
@@ -307,23 +310,23 @@ impl<R: Rules> Rounds<R> {
     fn on_requests(&mut self, now: Now, bundles: Vec<Arc<Bundle>>, out: &mut Effects) {
         let mut admitted = self.kernel.admit_new(now, bundles, out);
         admitted.retain(|bundle| !self.is_ordered_after(self.committed, bundle));
-        let is_idle = self.chain.last() <= self.committed;
+        let is_idle = self.chain.last_sequence() <= self.committed;
         if self.is_active && is_idle && !admitted.is_empty() {
-            self.monitor.on_forwarded(now);
+            self.leader_monitor.on_forwarded(now);
         }
-        self.relay(admitted, out);
+        self.forward_requests(admitted, out);
     }
 
     /// Whether a link after `sequence` in the current term's history has this bundle.
     fn is_ordered_after(&self, sequence: Sequence, bundle: &Bundle) -> bool {
-        let links = self.chain.following(sequence.min(self.committed));
+        let links = self.chain.links_after(sequence.min(self.committed));
         self.is_aligned && batch::is_among(bundle, links.map(|link| link.batch()))
     }
 
     fn receive(&mut self, now: Now, from: NodeId, message: Message, out: &mut Effects) {
         // The signers of the epoch's initial state may supply it without being voters.
-        let supplies_state = matches!(message, Message::Chunk(_)) && self.is_source(from);
-        let may_send = self.index_of(from).is_some() || supplies_state;
+        let supplies_state = matches!(message, Message::Chunk(_)) && self.is_initial_state_source(from);
+        let may_send = self.voter_index(from).is_some() || supplies_state;
         if !may_send || from == self.kernel.id {
             return self.ignore(from, IgnoreReason::NotAVoter, out);
         }
@@ -343,15 +346,15 @@ impl<R: Rules> Rounds<R> {
             Message::Probe(probe) => {
                 let (initial_timeout, _) = self.config.settings.request_timeout;
                 let replica = (&mut self.kernel, &self.quorum, initial_timeout);
-                self.monitor.prober.on_probe(now, (from, probe), replica, out);
+                self.leader_monitor.prober.on_probe(now, (from, probe), replica, out);
             }
             Message::Ack(ack) => self.on_ack(from, *ack, out),
             Message::Wishes(wishes) => self.on_wishes(now, from, &wishes, out),
             Message::Vote(vote) => self.on_vote(now, from, &vote, out),
-            Message::Lead(proof) => self.on_lead(now, from, &proof, out),
+            Message::Lead(proof) => self.on_term_proof(now, from, &proof, out),
             Message::Checkpoint(signed) => {
                 let (state, signature) = *signed;
-                self.on_checkpoint(now, CheckpointVote { voter: from, state, signature }, out);
+                self.on_checkpoint_vote(now, CheckpointVote { voter: from, state, signature }, out);
             }
             Message::StatusReport(report) => self.on_status_report(now, from, &report, out),
             Message::Decided(decided) => self.on_decided(now, from, *decided, out),
@@ -364,16 +367,16 @@ impl<R: Rules> Rounds<R> {
     }
 
     /// Runs at the end of every step to propose, apply and persist whatever is ready.
-    fn follow_up(&mut self, now: Now, out: &mut Effects) {
-        if !self.retired {
+    fn finish_step(&mut self, now: Now, out: &mut Effects) {
+        if !self.is_retired {
             self.advance_window(now, out);
         }
-        self.accept_early(now, out);
+        self.process_early_appends(now, out);
         self.monitor_leader(now, out);
         self.snapshots.restore_ready(&mut self.kernel, out);
         self.count_own_acks(out);
-        self.propose_ready(now, out);
-        if !self.retired {
+        self.propose_pending_requests(now, out);
+        if !self.is_retired {
             self.continue_transfer(now, out);
             self.stage_if_due(out);
             let stable_sequence = self.stable_sequence();
@@ -391,8 +394,8 @@ impl<R: Rules> Rounds<R> {
         let complete_write = |hard: &mut HardState| {
             hard.term = self.term;
             hard.rooted = self.is_aligned;
-            hard.stopped = self.stopped;
-            hard.accepted = self.accepted;
+            hard.stopped = self.is_stopped;
+            hard.accepted = self.last_acknowledged;
             hard.committed = self.committed;
             hard.committed_hash = committed_hash;
         };

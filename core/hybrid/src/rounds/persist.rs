@@ -1,5 +1,5 @@
-//! Persistence of the two-round protocol's hard state. See [`quorumscope_base::internal::Persist`] for the protocol-independent
-//! part.
+//! Persistence of the two-round protocol's hard state. See [`quorumscope_base::internal::Persist`] for the
+//! protocol-independent part.
 //!
 //! As in PBFT, a message that makes a promise is sent only after the replica's latest write is durable.
 
@@ -15,21 +15,21 @@ pub(super) type Persist = quorumscope_base::internal::Persist<HardState>;
 /// Adds the two-round protocol's hard state to the pending write.
 pub(super) trait PersistExt {
     /// Schedules a write of the fields that every write includes, such as the term.
-    fn changed(&mut self);
+    fn mark_changed(&mut self);
 
-    /// Truncates the stored links after `after`, and persists the retained links `kept`.
-    fn cut(&mut self, after: Sequence, kept: Vec<Arc<ChainLink>>);
+    /// Truncates the stored links after `after`, and persists `retained_links`.
+    fn truncate_links(&mut self, after: Sequence, retained_links: Vec<Arc<ChainLink>>);
 }
 
 impl PersistExt for Persist {
-    fn changed(&mut self) {
+    fn mark_changed(&mut self) {
         self.hard_state_mut();
     }
 
-    fn cut(&mut self, after: Sequence, kept: Vec<Arc<ChainLink>>) {
+    fn truncate_links(&mut self, after: Sequence, retained_links: Vec<Arc<ChainLink>>) {
         let hard = self.hard_state_mut();
         hard.links.retain(|link| link.sequence() <= after);
         hard.cut = Some(hard.cut.map_or(after, |cut| cut.min(after)));
-        hard.kept.extend(kept);
+        hard.kept.extend(retained_links);
     }
 }

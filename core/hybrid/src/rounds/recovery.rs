@@ -6,11 +6,12 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+use quorumscope_base::crypto::Hash256;
 use quorumscope_base::membership::Membership;
 use quorumscope_base::quorum::ByzantineQuorum;
 use quorumscope_base::rules::{Rule, Rules};
 use quorumscope_base::storage::DiskImage;
-use quorumscope_base::types::{LogIndex, NodeId, Now, Term};
+use quorumscope_base::types::{LogIndex, NodeId, Now, Sequence, Term};
 use quorumscope_bft::internal::{CheckpointState, Execution, Kernel, RateLimiter, Snapshots, Timers};
 use quorumscope_pbft::Config;
 use quorumscope_pbft::internal::checkpoint_settings;
@@ -19,21 +20,26 @@ use super::Rounds;
 use super::chain::Chain;
 use super::hard::HardState;
 use super::message::Stable;
-use super::replicate::Tally;
+use super::replicate::AckTally;
 use super::terms::Ballots;
 
 impl<R: Rules> Rounds<R> {
-    /// Recovers `node` from its stored state, like [`Protocol::recover`](quorumscope_base::protocol::Protocol::recover) but
-    /// without a random seed.
+    /// Recovers `node` from its stored state, like [`Protocol::recover`](quorumscope_base::protocol::Protocol::recover)
+    /// but without a random seed.
     #[must_use]
     pub fn recover(config: &Config<R>, node: NodeId, image: &DiskImage<HardState>, now: Now) -> Self {
         let settings = &config.settings;
-        let members = image.initial_members().cloned().unwrap_or_else(|| Membership::from_voters(settings.voters.clone()));
-        let quorum = ByzantineQuorum::new(&members.voters, !config.rules.on(Rule::HybridQuorum));
+        let members =
+            image.initial_members().cloned().unwrap_or_else(|| Membership::from_voters(settings.voters.clone()));
+        let is_quorum_weakened = !config.rules.on(Rule::HybridQuorum);
+        let quorum = ByzantineQuorum::new(&members.voters, is_quorum_weakened);
         let can_sign = image.format.is_some() && quorum.is_voter(node);
         let signer = if can_sign { config.signers.signer(node) } else { None };
-        let polling = (settings.retransmit, settings.idle_status);
+        let poll_intervals = (settings.retransmit, settings.idle_status);
+        let verifies_transfers = true;
+
         let hard = &image.hard;
+        let is_first_start = *hard == HardState::default();
         let is_active = hard.term == Term(0) || hard.lead.as_ref().is_some_and(|proof| proof.term == hard.term);
         let mut replica = Self {
             kernel: Kernel::recover(node, Self::domain(config), members, signer, settings.limits, image),
@@ -44,16 +50,18 @@ impl<R: Rules> Rounds<R> {
             wished_term: Term(0),
             ballots: Ballots::default(),
             missing_history: None,
-            stopped: hard.stopped,
-            statement: hard.statement.clone(),
-            retired: false,
+            is_stopped: hard.stopped,
+            stop_statement: hard.statement.clone(),
+            is_retired: false,
             convicted: Vec::new(),
-            initial_checkpoint: config.root().map(|root| Arc::new(Stable::of_epoch(root, &Self::domain(config)))),
-            ended: None,
+            initial_checkpoint: config
+                .root()
+                .map(|root| Arc::new(Stable::from_epoch_root(root, &Self::domain(config)))),
+            epoch_end: None,
             chain: stored_chain(hard),
-            accepted: hard.accepted,
+            last_acknowledged: hard.accepted,
             prepared: hard.prepared.clone(),
-            tally: Tally::default(),
+            tally: AckTally::default(),
             own_acks: VecDeque::new(),
             unsent_links: Vec::new(),
             is_append_due: false,
@@ -61,15 +69,15 @@ impl<R: Rules> Rounds<R> {
             announced_commit: None,
             committed: hard.committed,
             last_commit: hard.commit.clone(),
-            commits: VecDeque::new(),
+            commit_certificates: VecDeque::new(),
             stable: hard.stable.clone(),
-            snapshots: Snapshots::new(checkpoint_settings(settings, true), image.snapshot.as_deref()),
-            early_checkpoints: Vec::new(),
-            timers: Timers::new(now, settings.request_timeout, polling, *hard == HardState::default()),
+            snapshots: Snapshots::new(checkpoint_settings(settings, verifies_transfers), image.snapshot.as_deref()),
+            early_checkpoint_votes: Vec::new(),
+            timers: Timers::new(now, settings.request_timeout, poll_intervals, is_first_start),
             progress: Default::default(),
             late_terms: Default::default(),
             early_appends: Default::default(),
-            monitor: Default::default(),
+            leader_monitor: Default::default(),
             status_limiter: RateLimiter::default(),
             link_limiter: RateLimiter::default(),
             has_started: false,
@@ -82,7 +90,7 @@ impl<R: Rules> Rounds<R> {
     }
 
     /// Treats the whole log as applied: another protocol has applied it, or a snapshot will replace it.
-    pub fn resume(&mut self) {
+    pub fn mark_log_applied(&mut self) {
         let last = self.kernel.log.last_index();
         self.kernel.apply_requested = last;
         self.kernel.applied = last;
@@ -93,7 +101,7 @@ impl<R: Rules> Rounds<R> {
         if let Some(commit) = &self.last_commit
             && self.chain.contains(&commit.mark)
         {
-            self.commits.push_back(Arc::clone(commit));
+            self.commit_certificates.push_back(Arc::clone(commit));
         }
 
         // A replica that is behind its stable checkpoint must fetch that state first.
@@ -119,14 +127,14 @@ impl<R: Rules> Rounds<R> {
         }
 
         // Replay the executed links. Those after the end of the epoch have no entries.
-        self.recover_end();
+        self.recover_epoch_end();
         let last_executed = match self.ended() {
             Some((end, _)) if self.has_epoch_ended() => end,
             Some(_) | None => self.committed,
         };
-        for link in self.chain.following(stable_sequence).take_while(|link| link.sequence() <= last_executed) {
+        for link in self.chain.links_after(stable_sequence).take_while(|link| link.sequence() <= last_executed) {
             let previous_index = last_index;
-            last_index = LogIndex(previous_index.0 + link.entries());
+            last_index = LogIndex(previous_index.0 + link.entry_count());
             self.snapshots.count_batch(link.sequence(), link.batch().bytes(), stable_sequence);
             let execution = Execution { sequence: link.sequence(), last: last_index, hash: link.hash() };
             self.snapshots.on_executed(&mut self.kernel, execution, Some(previous_index));
@@ -139,10 +147,10 @@ fn stored_chain(hard: &HardState) -> Chain {
     let stable = hard.stable.as_ref().filter(|stable| stable.proof.checkpoint.sequence <= hard.committed);
     let (base, hash) = match stable {
         Some(stable) => (stable.proof.checkpoint.sequence, stable.chain),
-        None if hard.low() > hard.committed => (hard.committed, hard.committed_hash),
-        None => Default::default(),
+        None if hard.stable_sequence() > hard.committed => (hard.committed, hard.committed_hash),
+        None => (Sequence(0), Hash256::ZERO),
     };
-    let mut chain = Chain::after(base, hash);
+    let mut chain = Chain::with_base(base, hash);
     for link in hard.links.iter().filter(|link| link.sequence() > base) {
         chain.push(Arc::clone(link));
     }

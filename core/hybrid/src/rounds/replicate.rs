@@ -25,32 +25,36 @@ use super::event::{Event, IgnoreReason, LinkRejection};
 use super::link::{ChainLink, Mark, wire_bytes};
 use super::message::{Ack, Append, Committed, Message, Prepared};
 use super::persist::PersistExt as _;
+use super::timers::WITH_BACKOFF;
 use super::{Effects, Rounds};
 
-/// The most messages that wait for an earlier link. Each link causes up to three.
+/// The maximum number of messages that wait for an earlier link. The leader sends up to three messages per link.
 const MAX_EARLY_APPENDS: usize = 64;
+
+/// The margin in the number of acknowledgements that the leader keeps from each voter.
+const SPARE_ACKS_PER_VOTER: usize = 4;
 
 /// The recent acknowledgements that the leader has received in its term.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Tally {
+pub(super) struct AckTally {
     /// Each acknowledgement with its signer, oldest first.
     acks: Vec<(NodeId, Ack)>,
 }
 
-impl Tally {
+impl AckTally {
     pub(super) fn clear(&mut self) {
         self.acks.clear();
     }
 
-    /// Adds an acknowledgement. Keeps only the last `limit` acknowledgements from each voter.
-    fn insert(&mut self, signer: NodeId, ack: Ack, limit: usize) {
+    /// Adds an acknowledgement. Keeps only the last `max_per_voter` acknowledgements from each voter.
+    fn insert(&mut self, signer: NodeId, ack: Ack, max_per_voter: usize) {
         if self.acks.contains(&(signer, ack)) {
             return;
         }
         self.acks.push((signer, ack));
 
         let count = self.acks.iter().filter(|(voter, _)| *voter == signer).count();
-        if count > limit
+        if count > max_per_voter
             && let Some(oldest) = self.acks.iter().position(|(voter, _)| *voter == signer)
         {
             self.acks.remove(oldest);
@@ -69,7 +73,7 @@ impl Tally {
     }
 
     /// All acknowledgements with their voters.
-    pub(super) fn all(&self) -> impl Iterator<Item = &(NodeId, Ack)> {
+    pub(super) fn iter(&self) -> impl Iterator<Item = &(NodeId, Ack)> {
         self.acks.iter()
     }
 
@@ -79,15 +83,15 @@ impl Tally {
     }
 }
 
-/// Whether `mark` is higher than `other`, by term and then by sequence number. Every mark is higher than `None`.
-fn outranks(mark: Mark, other: Option<Mark>) -> bool {
-    other.is_none_or(|other| other.rank() < mark.rank())
+/// Whether `mark` is higher than `current`, by term and then by sequence number. Every mark is higher than `None`.
+fn outranks(mark: Mark, current: Option<Mark>) -> bool {
+    current.is_none_or(|current| current.rank() < mark.rank())
 }
 
 impl<R: Rules> Rounds<R> {
     /// On the leader, proposes pending requests while the pipeline and the window have capacity.
-    pub(super) fn propose_ready(&mut self, now: Now, out: &mut Effects) {
-        if !self.leads() || !self.is_aligned {
+    pub(super) fn propose_pending_requests(&mut self, now: Now, out: &mut Effects) {
+        if !self.is_leading() || !self.is_aligned {
             return;
         }
         while self.may_propose() && self.kernel.pool.has_unproposed() {
@@ -96,42 +100,42 @@ impl<R: Rules> Rounds<R> {
             self.propose(now, bundles, out);
         }
         self.tick_if_due(now, out);
-        self.broadcast_ready(out);
+        self.broadcast_due_append(out);
     }
 
     pub(super) fn may_propose(&self) -> bool {
-        let in_flight = self.chain.last().0.saturating_sub(self.committed.0);
+        let in_flight = self.chain.last_sequence().0.saturating_sub(self.committed.0);
         !self.has_epoch_ended()
             && in_flight < u64::from(self.config.settings.pipeline)
-            && self.is_in_window(self.chain.last().next())
+            && self.is_in_window(self.chain.last_sequence().next())
             && !self.snapshots.is_window_full()
     }
 
-    fn tip(&self) -> Mark {
-        Mark { term: self.term, sequence: self.chain.last(), hash: self.chain.tip() }
+    fn tip_mark(&self) -> Mark {
+        Mark { term: self.term, sequence: self.chain.last_sequence(), hash: self.chain.tip_hash() }
     }
 
     /// The timestamp of the last link.
-    pub(super) fn tip_time(&self) -> Option<WallTime> {
-        let last_link = self.chain.get(self.chain.last());
+    pub(super) fn tip_timestamp(&self) -> Option<WallTime> {
+        let last_link = self.chain.get(self.chain.last_sequence());
         last_link.and_then(|link| link.batch().log_time()).or(self.kernel.log_time)
     }
 
     pub(super) fn propose(&mut self, now: Now, bundles: Vec<Arc<Bundle>>, out: &mut Effects) {
         let tolerance = &self.config.settings.tolerance;
-        let stamp = self.tip_time().map_or(now.wall, |previous| tolerance.stamp(now.wall, previous));
+        let stamp = self.tip_timestamp().map_or(now.wall, |previous| tolerance.stamp(now.wall, previous));
         let term = self.term;
-        let sequence = self.chain.last().next();
-        let link = Arc::new(ChainLink::new(term, sequence, self.chain.tip(), Batch::new(Some(stamp), bundles)));
+        let sequence = self.chain.last_sequence().next();
+        let link = Arc::new(ChainLink::new(term, sequence, self.chain.tip_hash(), Batch::new(Some(stamp), bundles)));
         let requests = link.batch().len() as u64;
         out.note(|| Event::Proposed { term, sequence, hash: link.hash(), requests }.into());
-        self.push(Arc::clone(&link));
+        self.append_link(Arc::clone(&link));
         self.unsent_links.push(link);
         self.is_append_due = true;
     }
 
     /// Appends a link to the history and to the step's write.
-    fn push(&mut self, link: Arc<ChainLink>) {
+    fn append_link(&mut self, link: Arc<ChainLink>) {
         for bundle in link.batch().bundles() {
             self.kernel.pool.mark_proposed(&bundle.hash());
         }
@@ -141,9 +145,9 @@ impl<R: Rules> Rounds<R> {
     }
 
     /// Broadcasts new links and certificates with the leader's acknowledgement, once per step.
-    fn broadcast_ready(&mut self, out: &mut Effects) {
+    fn broadcast_due_append(&mut self, out: &mut Effects) {
         while std::mem::take(&mut self.is_append_due) {
-            let Some(ack) = self.acknowledge(self.tip()) else { return };
+            let Some(ack) = self.acknowledge(self.tip_mark()) else { return };
             let after = self.barrier_for(Rule::HybridPersistBeforeAck);
             match after {
                 Some(write_id) => self.own_acks.push_back((write_id, ack)),
@@ -176,20 +180,19 @@ impl<R: Rules> Rounds<R> {
     /// Counts the leader's own acknowledgements once their links are durable, as for any replica. Followers wait for
     /// the leader's disk anyway, but a single-node cluster could otherwise lose a commit.
     pub(super) fn count_own_acks(&mut self, out: &mut Effects) {
-        while let Some((_, ack)) =
-            self.own_acks.pop_front_if(|(write_id, _)| self.kernel.persist.is_durable(*write_id))
+        while let Some((_, ack)) = self.own_acks.pop_front_if(|(write_id, _)| self.kernel.persist.is_durable(*write_id))
         {
-            if self.leads() && ack.mark.term == self.term && self.chain.contains(&ack.mark) {
+            if self.is_leading() && ack.mark.term == self.term && self.chain.contains(&ack.mark) {
                 self.count_ack(self.kernel.id, ack, out);
             }
         }
     }
 
-    /// Retransmits the leader's acknowledgement and certificates. If `to` is set, sends only to that replica and
-    /// includes the links after the given one, unless those may still be in flight.
-    pub(super) fn heartbeat(&mut self, to: Option<(NodeId, Sequence)>, out: &mut Effects) {
-        let Some(ack) = self.acknowledge(self.tip()) else { return };
-        let append = |links| {
+    /// Retransmits the leader's acknowledgement and certificates. `follower` names a replica and its last link. If it
+    /// is set, sends only to that replica and includes the later links, unless those may still be in flight.
+    pub(super) fn send_heartbeat(&mut self, follower: Option<(NodeId, Sequence)>, out: &mut Effects) {
+        let Some(ack) = self.acknowledge(self.tip_mark()) else { return };
+        let append_with = |links| {
             Message::Append(Box::new(Append {
                 ack,
                 links,
@@ -198,27 +201,28 @@ impl<R: Rules> Rounds<R> {
             }))
         };
         let after = self.barrier_for(Rule::HybridPersistBeforeAck);
-        let Some((to, last)) = to else { return self.broadcast(&append(Vec::new()), after, out) };
-        let links = self.links_to_resend(last);
+
+        let Some((to, follower_last)) = follower else { return self.broadcast(&append_with(Vec::new()), after, out) };
+        let links = self.links_to_resend(follower_last);
         if links.is_empty() {
-            return out.send(to, append(links), after);
+            return out.send(to, append_with(links), after);
         }
-        let mut proposals = Retransmission::new(Stream::Proposals, self.chain.last().0);
-        proposals.push(last.next().0, wire_bytes(&links), append(links));
+        let mut proposals = Retransmission::new(Stream::Proposals, self.chain.last_sequence().0);
+        proposals.push(follower_last.next().0, wire_bytes(&links), append_with(links));
         self.kernel.respond(to, proposals, after, out);
     }
 
     /// Signs an acknowledgement of a prefix of the history, unless this replica has acknowledged a conflicting one in
     /// this term. The step's write persists the acknowledgement and the prepare certificate that it confirms.
     fn acknowledge(&mut self, mark: Mark) -> Option<Ack> {
-        if self.is_silent() || !self.is_active || !self.is_aligned || self.lacks_initial_state() {
+        if self.has_stopped_participating() || !self.is_active || !self.is_aligned || self.lacks_initial_state() {
             return None;
         }
         let signer = self.kernel.signer.clone()?;
 
         // Within a term, acknowledgements never go back.
         let start = self.term_start().map_or(Sequence(0), |start| start.sequence);
-        let accepted = self.accepted.filter(|accepted| accepted.term == self.term);
+        let accepted = self.last_acknowledged.filter(|accepted| accepted.term == self.term);
         let mark = match accepted {
             Some(accepted) if self.may_conflict_with(&accepted) => return None,
             Some(accepted) if accepted.sequence >= mark.sequence => accepted,
@@ -228,12 +232,13 @@ impl<R: Rules> Rounds<R> {
             return None;
         }
 
-        if self.accepted != Some(mark) {
-            self.accepted = Some(mark);
-            self.kernel.persist.changed();
+        if self.last_acknowledged != Some(mark) {
+            self.last_acknowledged = Some(mark);
+            self.kernel.persist.mark_changed();
         }
-        let named = self.prepared.as_ref().map(|prepared| prepared.mark);
-        Some(Ack { mark, named, signature: signer.sign(&mark.acknowledge(&self.kernel.domain, named)) })
+        let confirmed = self.prepared.as_ref().map(|prepared| prepared.mark);
+        let signature = signer.sign(&mark.acknowledge(&self.kernel.domain, confirmed));
+        Some(Ack { mark, named: confirmed, signature })
     }
 
     /// Whether the history may conflict with `accepted`, this replica's last acknowledgement in the term. Committed
@@ -249,8 +254,8 @@ impl<R: Rules> Rounds<R> {
     pub(super) fn on_append(&mut self, now: Now, from: NodeId, append: Append, out: &mut Effects) {
         let Append { ack, links, prepared, committed } = append;
         let mark = ack.mark;
-        self.note_if_late(from, mark.term);
-        if mark.term < self.term || !mark.is_in_range() || self.is_silent() {
+        self.record_late_term(from, mark.term);
+        if mark.term < self.term || !mark.is_in_range() || self.has_stopped_participating() {
             return self.ignore(from, IgnoreReason::OldTerm, out);
         }
         if mark.term > self.term || !self.is_active {
@@ -281,7 +286,7 @@ impl<R: Rules> Rounds<R> {
 
         if !has_accepted_all || !self.chain.contains(&mark) {
             // An earlier link is missing, or the leader has equivocated.
-            self.buffer_early(Append { ack, links, prepared, committed });
+            self.buffer_early_append(Append { ack, links, prepared, committed });
             return self.timers.poll_soon(now);
         }
         if let Some(ack) = self.acknowledge(mark) {
@@ -292,13 +297,14 @@ impl<R: Rules> Rounds<R> {
 
     /// Keeps a message that overtook an earlier link. Otherwise the leader would have to send all links in flight
     /// again. The buffer holds `MAX_EARLY_APPENDS` messages and twice the pipeline's links, and drops the oldest.
-    fn buffer_early(&mut self, append: Append) {
-        if !self.is_early(&append) || !append.links.iter().all(|link| self.is_valid_batch(link.batch())) {
+    fn buffer_early_append(&mut self, append: Append) {
+        if !self.is_append_early(&append) || !append.links.iter().all(|link| self.is_valid_batch(link.batch())) {
             return;
         }
-        let voters = self.quorum.voters().len();
-        let has_oversized_certificate = append.prepared.as_ref().is_some_and(|prepared| prepared.acks.len() > voters)
-            || append.committed.as_ref().is_some_and(|committed| committed.acks.len() > voters);
+        let voter_count = self.quorum.voters().len();
+        let has_oversized_certificate =
+            append.prepared.as_ref().is_some_and(|prepared| prepared.acks.len() > voter_count)
+                || append.committed.as_ref().is_some_and(|committed| committed.acks.len() > voter_count);
         if has_oversized_certificate {
             return;
         }
@@ -306,7 +312,7 @@ impl<R: Rules> Rounds<R> {
         self.early_appends.push_back(append);
         let max_links = 2 * self.config.settings.pipeline as usize;
         while self.early_appends.len() > MAX_EARLY_APPENDS
-            || self.early_links() > max_links
+            || self.early_link_count() > max_links
             || self.early_bytes() > self.max_early_bytes()
         {
             self.early_appends.pop_front();
@@ -314,22 +320,24 @@ impl<R: Rules> Rounds<R> {
     }
 
     /// The number of links in the messages that wait for an earlier link.
-    fn early_links(&self) -> usize {
+    fn early_link_count(&self) -> usize {
         self.early_appends.iter().map(|append| append.links.len()).sum()
     }
 
     /// Whether this replica lacks a link before those of `append`.
-    fn is_early(&self, append: &Append) -> bool {
+    fn is_append_early(&self, append: &Append) -> bool {
         match append.links.first() {
-            Some(first) => first.sequence() > self.chain.last().next(),
-            None => append.ack.mark.sequence > self.chain.last(),
+            Some(first) => first.sequence() > self.chain.last_sequence().next(),
+            None => append.ack.mark.sequence > self.chain.last_sequence(),
         }
     }
 
     /// Handles the buffered messages whose earlier links have arrived.
-    pub(super) fn accept_early(&mut self, now: Now, out: &mut Effects) {
+    pub(super) fn process_early_appends(&mut self, now: Now, out: &mut Effects) {
         for _ in 0..self.early_appends.len() {
-            let Some(index) = self.early_appends.iter().position(|append| !self.is_early(append)) else { return };
+            let Some(index) = self.early_appends.iter().position(|append| !self.is_append_early(append)) else {
+                return;
+            };
             let Some(append) = self.early_appends.remove(index) else { return };
             let Some(leader) = self.leader() else { return };
             self.on_append(now, leader, append, out);
@@ -341,35 +349,35 @@ impl<R: Rules> Rounds<R> {
     fn accept_link(&mut self, now: Now, link: &Arc<ChainLink>, out: &mut Effects) -> bool {
         let term = self.term;
         let sequence = link.sequence();
-        let rejected = |reason| Event::LinkRejected { term, sequence, reason }.into();
+        let rejection_event = |reason| Event::LinkRejected { term, sequence, reason }.into();
         match self.chain.hash_at(sequence) {
             Some(known) if known == link.hash() => return true,
             Some(accepted) if self.on(Rule::HybridOneHashPerIndex) || sequence <= self.committed => {
                 // The leader has equivocated in this term. A node with both of its acknowledgements can prove that.
                 if sequence > self.committed {
-                    out.note(|| rejected(LinkRejection::OtherHash { accepted }));
+                    out.note(|| rejection_event(LinkRejection::OtherHash { accepted }));
                 }
                 return false;
             }
             Some(_) => {
-                self.truncate(sequence.0 - 1);
-                self.accepted = None;
+                self.truncate_after(Sequence(sequence.0 - 1));
+                self.last_acknowledged = None;
             }
             None if sequence <= self.committed => return true,
             None => {}
         }
 
-        if sequence != self.chain.last().next() || link.previous() != self.chain.tip() {
+        if sequence != self.chain.last_sequence().next() || link.previous() != self.chain.tip_hash() {
             return false;
         }
         if let Some(reason) = self.link_rejection(now, link) {
-            out.note(|| rejected(reason));
+            out.note(|| rejection_event(reason));
             return false;
         }
 
         out.note(|| Event::LinkAccepted { term, sequence, hash: link.hash() }.into());
-        self.monitor.on_proposal(now, self.leader(), link.batch(), self.kernel.pool.bytes());
-        self.push(Arc::clone(link));
+        self.leader_monitor.on_proposal(now, self.leader(), link.batch(), self.kernel.pool.bytes());
+        self.append_link(Arc::clone(link));
         true
     }
 
@@ -397,12 +405,12 @@ impl<R: Rules> Rounds<R> {
     /// Whether `stamp` is an acceptable timestamp for the next link. The first timestamp in the log is checked only
     /// against the clock.
     fn accepts_timestamp(&self, clock: WallTime, stamp: WallTime) -> bool {
-        let timeout = self.timers.request_timeout(true);
-        self.config.settings.tolerance.accepts(clock, timeout, self.tip_time(), stamp)
+        let timeout = self.timers.request_timeout(WITH_BACKOFF);
+        self.config.settings.tolerance.accepts(clock, timeout, self.tip_timestamp(), stamp)
     }
 
     pub(super) fn on_ack(&mut self, from: NodeId, ack: Ack, out: &mut Effects) {
-        if !self.leads() || ack.mark.term != self.term {
+        if !self.is_leading() || ack.mark.term != self.term {
             return self.ignore(from, IgnoreReason::OldTerm, out);
         }
         if !self.chain.contains(&ack.mark) {
@@ -413,14 +421,14 @@ impl<R: Rules> Rounds<R> {
 
     /// Counts an acknowledgement towards a prepare certificate and a commit certificate.
     fn count_ack(&mut self, voter: NodeId, ack: Ack, out: &mut Effects) {
-        // A voter acknowledges each link in the pipeline once per round. The rest is a margin.
-        let acks_per_voter = 2 * self.config.settings.pipeline as usize + 4;
+        // A voter acknowledges each link in the pipeline once per round.
+        let acks_per_voter = 2 * self.config.settings.pipeline as usize + SPARE_ACKS_PER_VOTER;
         self.tally.insert(voter, ack, acks_per_voter);
 
         // Round one: a quorum has acknowledged the same history.
         let prepared_mark = self.prepared.as_ref().map(|prepared| prepared.mark);
         if outranks(ack.mark, prepared_mark)
-            && let Some(acks) = self.quorum_among(self.tally.matching(|known| known.mark == ack.mark))
+            && let Some(acks) = self.trim_to_quorum(self.tally.matching(|known| known.mark == ack.mark))
         {
             self.adopt_prepared(Arc::new(Prepared { mark: ack.mark, acks }), out);
             self.is_append_due = true;
@@ -433,7 +441,7 @@ impl<R: Rules> Rounds<R> {
         }
         if mark.sequence > self.committed
             && self.chain.contains(&mark)
-            && let Some(acks) = self.quorum_among(self.tally.matching(|known| known.named == Some(mark)))
+            && let Some(acks) = self.trim_to_quorum(self.tally.matching(|known| known.named == Some(mark)))
         {
             self.commit(&Arc::new(Committed { mark, acks }), out);
             self.is_append_due = true;
@@ -441,7 +449,7 @@ impl<R: Rules> Rounds<R> {
     }
 
     /// Reduces `acks` to exactly a quorum, or returns `None` if they are too few.
-    fn quorum_among(&self, mut acks: Vec<(NodeId, Ack)>) -> Option<Vec<(NodeId, Ack)>> {
+    fn trim_to_quorum(&self, mut acks: Vec<(NodeId, Ack)>) -> Option<Vec<(NodeId, Ack)>> {
         if !self.quorum.is_quorum(acks.iter().map(|(voter, _)| *voter)) {
             return None;
         }
@@ -461,13 +469,13 @@ impl<R: Rules> Rounds<R> {
     pub(super) fn adopt_prepared(&mut self, prepared: Arc<Prepared>, out: &mut Effects) {
         let mark = prepared.mark;
         let is_known = self.prepared.as_ref().is_some_and(|known| known.mark.rank() >= mark.rank());
-        if is_known || self.is_silent() {
+        if is_known || self.has_stopped_participating() {
             // A stopped replica has already reported its certificate, which must not change.
             return;
         }
         out.note(|| {
-            let by = prepared.acks.iter().map(|(voter, _)| *voter).collect();
-            Event::Prepared { term: mark.term, sequence: mark.sequence, hash: mark.hash, by }.into()
+            let voters = prepared.acks.iter().map(|(voter, _)| *voter).collect();
+            Event::Prepared { term: mark.term, sequence: mark.sequence, hash: mark.hash, by: voters }.into()
         });
         self.prepared = Some(Arc::clone(&prepared));
         self.kernel.persist.hard_state_mut().prepared = Some(prepared);
@@ -496,24 +504,23 @@ impl<R: Rules> Rounds<R> {
             return;
         }
         out.note(|| {
-            let by = committed.acks.iter().map(|(voter, _)| *voter).collect();
-            Event::Committed { term: mark.term, sequence: mark.sequence, hash: mark.hash, by }.into()
+            let voters = committed.acks.iter().map(|(voter, _)| *voter).collect();
+            Event::Committed { term: mark.term, sequence: mark.sequence, hash: mark.hash, by: voters }.into()
         });
         self.last_commit = Some(Arc::clone(committed));
-        self.commits.push_back(Arc::clone(committed));
+        self.commit_certificates.push_back(Arc::clone(committed));
         self.kernel.persist.hard_state_mut().commit = Some(Arc::clone(committed));
         self.execute_through(mark.sequence, out);
     }
 
     /// Removes the links after sequence number `after`.
-    pub(super) fn truncate(&mut self, after: u64) {
-        let after = Sequence(after);
-        if after >= self.chain.last() {
+    pub(super) fn truncate_after(&mut self, after: Sequence) {
+        if after >= self.chain.last_sequence() {
             return;
         }
         let keeps_links = self.on(Rule::HybridKeepTruncated);
-        let acknowledged = if keeps_links { self.accepted.map(|accepted| accepted.sequence) } else { None };
-        let kept = self.chain.truncate(after, acknowledged);
-        self.kernel.persist.cut(after, kept);
+        let acknowledged = if keeps_links { self.last_acknowledged.map(|accepted| accepted.sequence) } else { None };
+        let retained_links = self.chain.truncate(after, acknowledged);
+        self.kernel.persist.truncate_links(after, retained_links);
     }
 }

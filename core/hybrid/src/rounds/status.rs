@@ -74,7 +74,7 @@ impl<R: Rules> Rounds<R> {
     pub fn role(&self) -> Role {
         match self.kernel.signer {
             None => Role::Learner,
-            Some(_) if self.leads() => Role::Leader,
+            Some(_) if self.is_leading() => Role::Leader,
             Some(_) => Role::Follower,
         }
     }
@@ -82,7 +82,7 @@ impl<R: Rules> Rounds<R> {
     /// The current leader. `None` before the term has started and after the replica has stopped.
     #[must_use]
     pub fn active_leader(&self) -> Option<NodeId> {
-        if self.is_active && !self.is_silent() { self.leader() } else { None }
+        if self.is_active && !self.has_stopped_participating() { self.leader() } else { None }
     }
 
     /// Returns the last durable log index.
@@ -99,7 +99,7 @@ impl<R: Rules> Rounds<R> {
 
     /// The replica's observable status.
     #[must_use]
-    pub fn replica(&self) -> ReplicaStatus {
+    pub fn replica_status(&self) -> ReplicaStatus {
         ReplicaStatus { links: self.link_statuses(), ..self.summary() }
     }
 
@@ -112,9 +112,9 @@ impl<R: Rules> Rounds<R> {
             stable: self.stable_sequence(),
             committed: self.committed,
             prepared: self.prepared.as_ref().map(|prepared| prepared.mark.rank()),
-            last: self.chain.last(),
+            last: self.chain.last_sequence(),
             waiting: self.kernel.pool.requests(),
-            stopped: self.stopped,
+            stopped: self.is_stopped,
             links: Vec::new(),
             transfer: self.snapshots.progress(),
         }
@@ -128,13 +128,13 @@ impl<R: Rules> Rounds<R> {
         // Collect the marks that each replica has acknowledged and confirmed, including this replica's own.
         let mut acknowledged = Vec::new();
         let mut confirmed = Vec::new();
-        for (voter, ack) in prepare_acks.chain(commit_acks).chain(self.tally.all()) {
+        for (voter, ack) in prepare_acks.chain(commit_acks).chain(self.tally.iter()) {
             acknowledged.push((*voter, ack.mark));
             if let Some(mark) = ack.named {
                 confirmed.push((*voter, mark));
             }
         }
-        if let Some(accepted) = self.accepted {
+        if let Some(accepted) = self.last_acknowledged {
             acknowledged.push((self.kernel.id, accepted));
             if let Some(mark) = prepared_mark {
                 confirmed.push((self.kernel.id, mark));
@@ -146,9 +146,10 @@ impl<R: Rules> Rounds<R> {
         confirmed.retain(|(_, mark)| self.chain.contains(mark));
         let prepared_mark = prepared_mark.filter(|mark| self.chain.contains(mark));
 
-        let last_hidden = self.stable_sequence().0.max(self.chain.last().0.saturating_sub(MAX_SHOWN_LINKS as u64));
+        let last_hidden =
+            self.stable_sequence().0.max(self.chain.last_sequence().0.saturating_sub(MAX_SHOWN_LINKS as u64));
         let mut statuses = Vec::new();
-        for link in self.chain.following(Sequence(last_hidden)) {
+        for link in self.chain.links_after(Sequence(last_hidden)) {
             let sequence = link.sequence();
             statuses.push(LinkStatus {
                 sequence,

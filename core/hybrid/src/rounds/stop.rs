@@ -15,35 +15,35 @@ use super::{Effects, Rounds};
 use crate::history::Stop;
 
 impl<R: Rules> Rounds<R> {
-    /// Stops the replica and signs its stop statement ([`Rounds::statement`]). The statement must not be sent until
-    /// this step's write is durable.
+    /// Stops the replica and signs its stop statement ([`Rounds::stop_statement`]). The statement must not be sent
+    /// until this step's write is durable.
     pub fn stop(&mut self, now: Now, out: &mut Effects) {
-        if self.stopped || self.kernel.signer.is_none() {
+        if self.is_stopped || self.kernel.signer.is_none() {
             return;
         }
-        self.stopped = true;
+        self.is_stopped = true;
         self.is_append_due = false;
-        self.statement = self.make_statement();
-        self.kernel.persist.hard_state_mut().statement = self.statement.clone();
+        self.stop_statement = self.sign_stop_statement();
+        self.kernel.persist.hard_state_mut().statement = self.stop_statement.clone();
         let prepared = self.prepared.as_ref().map(|prepared| prepared.mark.rank());
         out.note(|| Event::Stopped { prepared }.into());
-        self.follow_up(now, out);
+        self.finish_step(now, out);
     }
 
     /// Whether the replica has stopped in this instance.
     #[must_use]
     pub fn has_stopped(&self) -> bool {
-        self.stopped
+        self.is_stopped
     }
 
     /// Returns the signed stop statement, once the replica has stopped. The statement never changes, because two
     /// different statements would be evidence of equivocation.
     #[must_use]
-    pub fn statement(&self) -> Option<Arc<Stop>> {
-        self.statement.clone()
+    pub fn stop_statement(&self) -> Option<Arc<Stop>> {
+        self.stop_statement.clone()
     }
 
-    fn make_statement(&self) -> Option<Arc<Stop>> {
+    fn sign_stop_statement(&self) -> Option<Arc<Stop>> {
         let signer = self.kernel.signer.as_ref()?;
         let stable = self.stable.clone();
         let prepared = self.prepared.clone();

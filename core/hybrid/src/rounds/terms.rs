@@ -14,7 +14,7 @@ use std::sync::Arc;
 
 use quorumscope_base::crypto::Signature;
 use quorumscope_base::rules::{Rule, Rules};
-use quorumscope_base::types::{NodeId, Now, Term};
+use quorumscope_base::types::{NodeId, Now, Sequence, Term};
 
 use super::event::{Event, IgnoreReason, WishReason};
 use super::link::{ChainLink, Mark, are_consecutive};
@@ -30,8 +30,8 @@ pub(super) struct Ballots {
 }
 
 impl Ballots {
-    fn record_wish(&mut self, index: usize, voters: usize, wish: Wish) {
-        self.wishes.resize(voters, None);
+    fn record_wish(&mut self, index: usize, voter_count: usize, wish: Wish) {
+        self.wishes.resize(voter_count, None);
         if let Some(known) = self.wishes.get_mut(index)
             && known.is_none_or(|known| known.term < wish.term)
         {
@@ -39,8 +39,8 @@ impl Ballots {
         }
     }
 
-    fn record_vote(&mut self, index: usize, voters: usize, vote: Arc<Vote>) {
-        self.votes.resize(voters, None);
+    fn record_vote(&mut self, index: usize, voter_count: usize, vote: Arc<Vote>) {
+        self.votes.resize(voter_count, None);
         if let Some(known) = self.votes.get_mut(index)
             && known.as_ref().is_none_or(|known| known.term < vote.term)
         {
@@ -49,7 +49,7 @@ impl Ballots {
     }
 
     /// The highest term such that `needed` voters wish for it or a later one.
-    fn wished_by(&self, needed: u32) -> Option<Term> {
+    fn highest_term_wished_by(&self, needed: u32) -> Option<Term> {
         let mut terms: Vec<Term> = self.wishes.iter().flatten().map(|wish| wish.term).collect();
         quorumscope_base::small_sort::sort(&mut terms, |a, b| a > b);
         terms.get((needed as usize).checked_sub(1)?).copied()
@@ -63,7 +63,7 @@ impl Ballots {
 
 impl<R: Rules> Rounds<R> {
     /// Excludes these convicted replicas from leading.
-    pub fn exclude(&mut self, convicted: &[NodeId]) {
+    pub fn exclude_from_leading(&mut self, convicted: &[NodeId]) {
         self.convicted = convicted.to_vec();
     }
 
@@ -71,9 +71,9 @@ impl<R: Rules> Rounds<R> {
     pub(super) fn leader_of(&self, term: Term) -> Option<NodeId> {
         let voters = self.quorum.voters();
         let scheduled = self.quorum.primary_of(term)?;
-        let first = self.index_of(scheduled)?;
+        let scheduled_index = self.voter_index(scheduled)?;
         let is_excluded = |voter: NodeId| self.on(Rule::HybridConvictedNeverLeads) && self.convicted.contains(&voter);
-        let mut candidates = voters.iter().copied().cycle().skip(first).take(voters.len());
+        let mut candidates = voters.iter().copied().cycle().skip(scheduled_index).take(voters.len());
         Some(candidates.find(|voter| !is_excluded(*voter)).unwrap_or(scheduled))
     }
 
@@ -83,13 +83,13 @@ impl<R: Rules> Rounds<R> {
         if proof.term != self.term || !self.on(Rule::HybridGoesOnFromHighest) {
             return None;
         }
-        proof.start().map(|prepared| prepared.mark)
+        proof.highest_prepared().map(|prepared| prepared.mark)
     }
 
     /// Broadcasts a wish for the next term. The term changes only once f+1 replicas have sent such a wish.
     pub(super) fn wish_for_next_term(&mut self, now: Now, reason: WishReason, out: &mut Effects) {
         let term = self.term.next();
-        if self.is_silent() || term > Term::MAX {
+        if self.has_stopped_participating() || term > Term::MAX {
             return;
         }
         if self.wished_term < term {
@@ -97,13 +97,13 @@ impl<R: Rules> Rounds<R> {
             out.note(|| Event::Wished { term, reason }.into());
         }
         self.broadcast_wishes(out);
-        self.adopt_wished(now, out);
+        self.adopt_wished_term(now, out);
     }
 
     /// Broadcasts this replica's wish and those that it has received.
     pub(super) fn broadcast_wishes(&mut self, out: &mut Effects) {
         let Some(signer) = self.kernel.signer.clone() else { return };
-        let Some(index) = self.index_of(self.kernel.id) else { return };
+        let Some(index) = self.voter_index(self.kernel.id) else { return };
         let voters = self.quorum.voters();
         if self.wished_term > Term(0) {
             let signature = signer.sign(&Wish::statement(&self.kernel.domain, self.wished_term));
@@ -129,29 +129,29 @@ impl<R: Rules> Rounds<R> {
     }
 
     pub(super) fn record_wishes(&mut self, wishes: &[(NodeId, Wish)]) {
-        let voters = self.quorum.voters().len();
+        let voter_count = self.quorum.voters().len();
         for (signer, wish) in wishes {
-            if let Some(index) = self.index_of(*signer)
+            if let Some(index) = self.voter_index(*signer)
                 && wish.term <= Term::MAX
             {
-                self.ballots.record_wish(index, voters, *wish);
+                self.ballots.record_wish(index, voter_count, *wish);
             }
         }
     }
 
     pub(super) fn on_wishes(&mut self, now: Now, from: NodeId, wishes: &[(NodeId, Wish)], out: &mut Effects) {
-        let voters = self.quorum.voters().len();
-        if wishes.len() > voters || self.is_silent() {
+        let voter_count = self.quorum.voters().len();
+        if wishes.len() > voter_count || self.has_stopped_participating() {
             return self.ignore(from, IgnoreReason::Malformed, out);
         }
         self.record_wishes(wishes);
-        self.adopt_wished(now, out);
+        self.adopt_wished_term(now, out);
     }
 
     /// Adopts a higher term if f+1 replicas have sent wishes for it, because at least one of them is honest.
-    fn adopt_wished(&mut self, now: Now, out: &mut Effects) {
+    fn adopt_wished_term(&mut self, now: Now, out: &mut Effects) {
         let needed = if self.on(Rule::HybridWishesOfSeveral) { self.quorum.one_honest() } else { 1 };
-        let Some(term) = self.ballots.wished_by(needed) else { return };
+        let Some(term) = self.ballots.highest_term_wished_by(needed) else { return };
         if term <= self.term {
             return;
         }
@@ -164,7 +164,7 @@ impl<R: Rules> Rounds<R> {
 
     /// Adopts this term and leaves all earlier ones.
     fn adopt_term(&mut self, term: Term, out: &mut Effects) {
-        let from = std::mem::replace(&mut self.term, term);
+        let old_term = std::mem::replace(&mut self.term, term);
         self.is_active = false;
         self.is_aligned = false;
         self.is_append_due = false;
@@ -177,10 +177,10 @@ impl<R: Rules> Rounds<R> {
         self.kernel.pool.mark_all_unproposed();
         self.timers.on_view_left();
         // A replica knows that it did not stall a term that it led itself.
-        self.note_if_late(self.kernel.id, from);
-        self.monitor.on_view_change();
-        self.kernel.persist.changed();
-        out.note(|| Event::TermAdopted { from, to: term }.into());
+        self.record_late_term(self.kernel.id, old_term);
+        self.leader_monitor.on_view_change();
+        self.kernel.persist.mark_changed();
+        out.note(|| Event::TermAdopted { from: old_term, to: term }.into());
     }
 
     /// Casts this replica's only vote in the term. The term is durable before the vote is sent; otherwise the replica
@@ -188,7 +188,7 @@ impl<R: Rules> Rounds<R> {
     pub(super) fn cast_vote(&mut self, now: Now, out: &mut Effects) {
         let Some(signer) = self.kernel.signer.clone() else { return };
         let Some(leader) = self.leader() else { return };
-        if self.is_active || self.is_silent() {
+        if self.is_active || self.has_stopped_participating() {
             return;
         }
 
@@ -211,14 +211,14 @@ impl<R: Rules> Rounds<R> {
         if vote.by != from || !vote.is_well_formed(&self.quorum) {
             return self.ignore(from, IgnoreReason::Malformed, out);
         }
-        if self.has_reached(vote.term) || self.is_silent() {
+        if self.has_reached_term(vote.term) || self.has_stopped_participating() {
             return self.ignore(from, IgnoreReason::OldTerm, out);
         }
         self.count_vote(now, Arc::clone(vote), out);
     }
 
     /// Whether `term` has already started or ended on this replica.
-    fn has_reached(&self, term: Term) -> bool {
+    fn has_reached_term(&self, term: Term) -> bool {
         term < self.term || (term == self.term && self.is_active)
     }
 
@@ -226,7 +226,7 @@ impl<R: Rules> Rounds<R> {
     fn count_vote(&mut self, now: Now, vote: Arc<Vote>, out: &mut Effects) {
         let term = vote.term;
         let from = vote.by;
-        let Some(index) = self.index_of(from) else { return };
+        let Some(index) = self.voter_index(from) else { return };
         self.ballots.record_vote(index, self.quorum.voters().len(), vote);
 
         let votes_for_term = || self.ballots.votes.iter().flatten().filter(|vote| vote.term == term);
@@ -244,9 +244,9 @@ impl<R: Rules> Rounds<R> {
     }
 
     /// Handles the proof that a quorum has voted for a term. Any peer may forward it.
-    pub(super) fn on_lead(&mut self, now: Now, from: NodeId, proof: &Arc<TermProof>, out: &mut Effects) {
-        self.note_if_late(from, proof.term);
-        if self.has_reached(proof.term) || self.is_silent() {
+    pub(super) fn on_term_proof(&mut self, now: Now, from: NodeId, proof: &Arc<TermProof>, out: &mut Effects) {
+        self.record_late_term(from, proof.term);
+        if self.has_reached_term(proof.term) || self.has_stopped_participating() {
             return self.ignore(from, IgnoreReason::OldTerm, out);
         }
         if !proof.has_quorum(&self.quorum) {
@@ -266,7 +266,7 @@ impl<R: Rules> Rounds<R> {
         self.kernel.persist.hard_state_mut().lead = Some(Arc::clone(proof));
         self.timers.on_view_entered(now);
 
-        let start = proof.start().cloned();
+        let start = proof.highest_prepared().cloned();
         let leader = self.leader().unwrap_or(self.kernel.id);
         let start_position = start.as_ref().map(|start| (start.mark.term, start.mark.sequence));
         out.note(|| Event::TermEntered { term: self.term, leader, goes_on: start_position }.into());
@@ -279,23 +279,27 @@ impl<R: Rules> Rounds<R> {
     /// Aligns the local history with the history from which the term continues, fetching missing links if necessary.
     /// Truncates only links that the highest prepare certificate does not cover.
     pub(super) fn align_history(&mut self, now: Now, out: &mut Effects) {
-        if !self.is_active || self.is_aligned || self.is_silent() {
+        if !self.is_active || self.is_aligned || self.has_stopped_participating() {
             return;
         }
+
         let Some(start) = self.term_start().filter(|start| start.sequence > self.committed) else {
-            self.truncate(self.committed.0);
+            self.truncate_after(self.committed);
             return self.finish_alignment(now);
         };
         if self.chain.contains(&start) {
-            self.truncate(start.sequence.0);
+            self.truncate_after(start.sequence);
             return self.finish_alignment(now);
         }
-        if let Some(path) = self.chain.path(start.hash, self.committed)
+
+        // The history may end in links that this replica has truncated but retained.
+        if let Some(path) = self.chain.path_to(start.hash, self.committed)
             && self.extends_committed(&path)
         {
             self.replace_uncommitted(&path);
             return self.finish_alignment(now);
         }
+
         self.missing_history = Some(start.hash);
         self.fetch_links(out);
     }
@@ -303,8 +307,8 @@ impl<R: Rules> Rounds<R> {
     fn finish_alignment(&mut self, now: Now) {
         self.is_aligned = true;
         self.missing_history = None;
-        self.is_append_due = self.leads();
-        self.kernel.persist.changed();
+        self.is_append_due = self.is_leading();
+        self.kernel.persist.mark_changed();
         self.timers.poll_soon(now);
     }
 
@@ -317,9 +321,9 @@ impl<R: Rules> Rounds<R> {
     pub(super) fn replace_uncommitted(&mut self, path: &[Arc<ChainLink>]) {
         let is_stored = |link: &&Arc<ChainLink>| self.chain.hash_at(link.sequence()) == Some(link.hash());
         let common_links = path.iter().take_while(is_stored).count();
-        let Some(first) = path.get(common_links) else { return };
-        if first.sequence() <= self.chain.last() {
-            self.truncate(first.sequence().0 - 1);
+        let Some(first_new) = path.get(common_links) else { return };
+        if first_new.sequence() <= self.chain.last_sequence() {
+            self.truncate_after(Sequence(first_new.sequence().0 - 1));
         }
         for link in path.iter().skip(common_links) {
             if self.chain.push(Arc::clone(link)) {

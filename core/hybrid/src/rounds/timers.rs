@@ -18,6 +18,9 @@ use quorumscope_bft::internal::AdaptiveTimeout;
 use super::event::WishReason;
 use super::{Effects, Rounds};
 
+/// Makes the request timeout double with each failed term.
+pub(super) const WITH_BACKOFF: bool = true;
+
 /// A replica has made progress when one of these values changes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Progress {
@@ -26,8 +29,8 @@ pub(super) struct Progress {
     is_aligned: bool,
     committed: Sequence,
     last_link: Sequence,
-    /// The progress of the state transfer.
-    received: u64,
+    /// The bytes that the state transfer has received.
+    transferred_bytes: u64,
 }
 
 /// The terms that ended although their leaders were running.
@@ -69,7 +72,7 @@ impl<R: Rules> Rounds<R> {
     /// Updates the timers at the end of a step.
     pub(super) fn update_timers(&mut self, now: Now) {
         if self.on(Rule::HybridKeepTimeout) {
-            self.timers.adapt(now, &self.kernel.pool, self.committed, self.chain.last());
+            self.timers.adapt(now, &self.kernel.pool, self.committed, self.chain.last_sequence());
         }
         self.update_request_timer(now);
         self.late_terms.count = self.late_terms.count.min(self.timers.failed_views);
@@ -79,8 +82,8 @@ impl<R: Rules> Rounds<R> {
             is_active: self.is_active,
             is_aligned: self.is_aligned,
             committed: self.committed,
-            last_link: self.chain.last(),
-            received: self.snapshots.received_bytes(),
+            last_link: self.chain.last_sequence(),
+            transferred_bytes: self.snapshots.received_bytes(),
         };
         if let Some(poll_at) = self.timers.reset_polling(now, progress != self.progress, self.is_waiting()) {
             self.timers.poll_at = self.timers.poll_at.min(poll_at);
@@ -89,18 +92,18 @@ impl<R: Rules> Rounds<R> {
         let is_paused = self.is_active && self.awaits_checkpoint();
         self.timers.set_paused(now, is_paused);
         if is_paused {
-            self.monitor.cancel_wait();
+            self.leader_monitor.cancel_wait();
         }
         self.progress = progress;
 
-        let next_tick = if self.leads() { self.tick_due_at() } else { None };
+        let next_tick = if self.is_leading() { self.tick_due_at() } else { None };
         self.timers.schedule_tick(now, next_tick);
     }
 
     fn update_request_timer(&mut self, now: Now) {
         self.timers.track_expiry(now, &self.kernel, &self.config.settings.tolerance);
-        let oldest = self.timers.pending_work(&self.kernel.pool);
-        if self.timers.awaited.is_some() && self.timers.awaited != oldest {
+        let oldest_work = self.timers.pending_work(&self.kernel.pool);
+        if self.timers.awaited.is_some() && self.timers.awaited != oldest_work {
             // The timed work is done.
             self.timers.awaited = None;
             self.timers.failed_views = 0;
@@ -116,24 +119,27 @@ impl<R: Rules> Rounds<R> {
             self.timers.failed_views = 0;
             return;
         }
+
         // Behind a stable checkpoint, a pending request may be executed already.
-        let is_timed = oldest.is_some() && self.committed >= self.stable_sequence();
-        if self.wished_term > self.term || self.is_silent() || (self.is_active && !is_timed) {
+        let has_work_to_time = oldest_work.is_some() && self.committed >= self.stable_sequence();
+        let has_wished = self.wished_term > self.term;
+        let is_idle = self.is_active && !has_work_to_time;
+        if has_wished || self.has_stopped_participating() || is_idle {
             // No timer is needed: the replica has already sent a wish, has stopped, or has no request to time.
             self.timers.request = None;
             return;
         }
-        self.timers.awaited = oldest;
+        self.timers.awaited = oldest_work;
         if self.timers.request.is_none() {
-            self.timers.start_request_timer(now, true);
+            self.timers.start_request_timer(now, WITH_BACKOFF);
         }
     }
 
     /// Records a message that `from` sent as the leader of `term`, if that term has ended.
-    pub(super) fn note_if_late(&mut self, from: NodeId, term: Term) {
+    pub(super) fn record_late_term(&mut self, from: NodeId, term: Term) {
         let is_late = term < self.term && self.late_terms.last < Some(term) && self.leader_of(term) == Some(from);
         let (_, max_timeout) = self.config.settings.request_timeout;
-        let can_grow = self.timers.request_timeout(true) < max_timeout;
+        let can_grow = self.timers.request_timeout(WITH_BACKOFF) < max_timeout;
         if is_late && can_grow && self.on(Rule::HybridKeepTimeout) {
             self.late_terms = LateTerms { count: self.late_terms.count + 1, last: Some(term) };
         }
@@ -141,15 +147,17 @@ impl<R: Rules> Rounds<R> {
 
     /// On a follower, probes the leader, and wishes for the next term if the leader is persistently slow.
     pub(super) fn monitor_leader(&mut self, now: Now, out: &mut Effects) {
-        self.monitor.prober.time_write(now, &self.kernel);
+        self.leader_monitor.prober.time_write(now, &self.kernel);
         let Some(leader) = self.active_leader().filter(|leader| *leader != self.kernel.id) else { return };
         if self.has_epoch_ended() || !self.on(Rule::HybridReplaceSlowLeader) {
             return;
         }
-        if let Some(delay) = self.monitor.evaluate(now, leader, &self.quorum, &self.kernel.pool, &self.timers.timeout) {
+        if let Some(delay) =
+            self.leader_monitor.evaluate(now, leader, &self.quorum, &self.kernel.pool, &self.timers.timeout)
+        {
             self.wish_for_next_term(now, WishReason::LeaderSlow(delay), out);
         }
-        self.monitor.probe_if_due(now, self.kernel.id, leader, &self.quorum, out);
+        self.leader_monitor.probe_if_due(now, self.kernel.id, leader, &self.quorum, out);
     }
 
     /// Returns the number of consecutive terms that have failed to execute the oldest pending request, except for late
@@ -162,7 +170,7 @@ impl<R: Rules> Rounds<R> {
     /// On an idle leader, proposes a tick if an expiry is due, or if the clock is at least `tolerance.jump` ahead of
     /// log time.
     pub(super) fn tick_if_due(&mut self, now: Now, out: &mut Effects) {
-        let is_idle = self.chain.last() == self.committed && self.kernel.pool.is_empty() && self.may_propose();
+        let is_idle = self.chain.last_sequence() == self.committed && self.kernel.pool.is_empty() && self.may_propose();
         if !is_idle {
             return;
         }
@@ -173,7 +181,7 @@ impl<R: Rules> Rounds<R> {
     }
 
     fn tick_due_at(&self) -> Option<WallTime> {
-        let log_time = self.tip_time()?;
+        let log_time = self.tip_timestamp()?;
         Some(self.kernel.next_tick_time(log_time, self.config.settings.tolerance.jump))
     }
 }

@@ -1,28 +1,29 @@
 //! Tests of the observable effects of a switch: terms, statuses and events. Honest replicas never appear suspicious.
 
 use quorumscope_base::protocol::{Protocol as _, Role};
-use quorumscope_base::types::{MonoTime, NodeId, Term};
+use quorumscope_base::types::{LogIndex, MonoTime, NodeId, Term};
 use quorumscope_testing::cluster::{FAULT_FREE, FAULTY, node_id};
 use quorumscope_testing::sweep;
 
-use super::Cluster;
-use super::switching::{all_in_bft, convict};
-use crate::{Event, PartEvent, Phase, StopReason, threat};
+use super::returning::{all_in_instance, short_dwell_cluster, switch_to_pbft};
+use super::switching::{all_in_bft, convict_last_node};
+use super::{Cluster, pbft_instance, rounds_instance};
+use crate::{Event, InnerEvent, Phase, StopReason, threat};
 
 /// The switch events that `node` has emitted, in order.
-fn events(cluster: &Cluster, node: u32) -> Vec<Event> {
-    let switch_event = |event| if let PartEvent::Switch(event) = event { Some(event) } else { None };
+fn switch_events(cluster: &Cluster, node: u32) -> Vec<Event> {
+    let switch_event = |event| if let InnerEvent::Switch(event) = event { Some(event) } else { None };
     cluster.own_events(node).filter_map(switch_event).collect()
 }
 
-fn switched(seed: u64) -> Cluster {
+fn cluster_after_switch(seed: u64) -> Cluster {
     let mut cluster = Cluster::new(4, seed);
     for number in 1..=10 {
         cluster.submit_to_first_voter(1, &[number]);
     }
     cluster.wait_for(200, Cluster::all_done);
     for node in [2, 3] {
-        convict(&mut cluster, node);
+        convict_last_node(&mut cluster, node);
     }
     cluster.wait_for(1_000, all_in_bft);
     for number in 11..=20 {
@@ -36,27 +37,29 @@ fn switched(seed: u64) -> Cluster {
 /// log.
 #[test]
 fn terms_increase_across_phases() {
-    let cluster = switched(1);
+    let cluster = cluster_after_switch(1);
     let terms: Vec<Term> = cluster.applied.values().map(|entry| entry.term).collect();
-    let expected: Vec<Term> = (0..20).map(|index| Term(0).in_instance(if index < 10 { 0 } else { 2 })).collect();
-    assert_eq!(terms, expected);
+    let rounds_term = Term(0).in_instance(rounds_instance(0));
+    let pbft_term = Term(0).in_instance(pbft_instance(0));
+    assert_eq!(terms, [[rounds_term; 10], [pbft_term; 10]].concat());
+
     for node in 1..=4 {
         let replica = cluster.replica(node);
-        assert_eq!(replica.log().last_term(), Term(0).in_instance(2));
-        assert_eq!(replica.status().term, Term(0).in_instance(2));
+        assert_eq!(replica.log().last_term(), pbft_term);
+        assert_eq!(replica.status().term, pbft_term);
     }
 }
 
 #[test]
 fn status_shows_phase_threat_and_single_leader() {
-    let leaders =
+    let leader_count =
         |cluster: &Cluster| (1..=4).filter(|node| cluster.replica(*node).status().role == Role::Leader).count();
     let in_rounds = Cluster::new(4, 1);
-    let in_pbft = switched(1);
+    let in_pbft = cluster_after_switch(1);
     for (cluster, phase, threat) in
         [(&in_rounds, Phase::Rounds, threat::Level::None), (&in_pbft, Phase::Bft, threat::Level::Critical)]
     {
-        assert_eq!(leaders(cluster), 1);
+        assert_eq!(leader_count(cluster), 1);
         let detail = cluster.replica(2).status().detail.expect("a detailed status");
         assert_eq!(detail.phase, phase);
         assert_eq!(detail.threat, threat);
@@ -67,37 +70,43 @@ fn status_shows_phase_threat_and_single_leader() {
 
 #[test]
 fn switch_emits_events_in_order() {
-    let emitted = events(&switched(1), 2);
+    let events = switch_events(&cluster_after_switch(1), 2);
     let critical = Event::ThreatChanged { from: threat::Level::None, to: threat::Level::Critical, worst: None };
-    assert_eq!(emitted[..2], [critical, Event::Alarmed { count: 1, needed: 2 }]);
+    assert_eq!(events[..2], [critical, Event::Alarmed { count: 1, needed: 2 }]);
+
     let stopped = Event::Stopped { reason: StopReason::Alarms(vec![node_id(2), node_id(3)]) };
-    let positions: Vec<Option<usize>> = vec![
-        emitted.iter().position(|event| *event == Event::AlarmReceived { from: node_id(3), count: 2, needed: 2 }),
-        emitted.iter().position(|event| *event == stopped),
-        emitted
-            .iter()
-            .position(|event| matches!(event, Event::StopReceived { count: 3, needed: 3, shows: Some(_), .. })),
-        emitted.iter().position(|event| matches!(event, Event::Opened { goes_on: Some((Term(0), _)), .. })),
-        emitted.iter().position(|event| {
-            matches!(event, Event::Switched { last: quorumscope_base::types::LogIndex(10), held: false })
-        }),
+    let second_alarm = Event::AlarmReceived { from: node_id(3), count: 2, needed: 2 };
+    let switched = Event::Switched { last: LogIndex(10), held: false };
+    let is_stop_quorum =
+        |event: &Event| matches!(event, Event::StopReceived { count: 3, needed: 3, shows: Some(_), .. });
+    let is_opened = |event: &Event| matches!(event, Event::Opened { goes_on: Some((Term(0), _)), .. });
+
+    let positions = [
+        events.iter().position(|event| *event == second_alarm),
+        events.iter().position(|event| *event == stopped),
+        events.iter().position(is_stop_quorum),
+        events.iter().position(is_opened),
+        events.iter().position(|event| *event == switched),
     ];
-    assert!(positions.iter().all(Option::is_some) && positions.is_sorted(), "{positions:?}: {emitted:?}");
+    assert!(positions.iter().all(Option::is_some) && positions.is_sorted(), "{positions:?}: {events:?}");
 }
 
 #[test]
 fn return_emits_event_and_increases_term() {
-    let mut cluster = super::returning::short_dwell_cluster(4, 1);
+    let mut cluster = short_dwell_cluster(4, 1);
     cluster.submit_to_first_voter(1, &[1]);
     cluster.wait_for(200, Cluster::all_done);
-    super::returning::switch(&mut cluster, 0);
-    let before = cluster.replica(2).status().term;
-    cluster.wait_for(6_000, |cluster| super::returning::all_in(cluster, 3));
-    let returns = events(&cluster, 2).iter().filter(|event| matches!(event, Event::Returned { era: 1, .. })).count();
+    switch_to_pbft(&mut cluster, 0);
+
+    let term_in_pbft = cluster.replica(2).status().term;
+    cluster.wait_for(6_000, |cluster| all_in_instance(cluster, rounds_instance(1)));
+    let returns =
+        switch_events(&cluster, 2).iter().filter(|event| matches!(event, Event::Returned { era: 1, .. })).count();
     assert_eq!(returns, 1);
-    assert!(cluster.replica(2).status().term > before);
-    super::returning::switch(&mut cluster, 1);
-    let switches = events(&cluster, 2).iter().filter(|event| matches!(event, Event::Switched { .. })).count();
+    assert!(cluster.replica(2).status().term > term_in_pbft);
+
+    switch_to_pbft(&mut cluster, 1);
+    let switches = switch_events(&cluster, 2).iter().filter(|event| matches!(event, Event::Switched { .. })).count();
     assert_eq!(switches, 2, "each era reports its own switch");
 }
 
@@ -110,16 +119,17 @@ fn honest_switch_raises_no_suspicion() {
         cluster.submit_to_first_voter(1, &[1]);
         cluster.run_millis(100);
         for node in 1..=4 {
-            convict(&mut cluster, node);
+            convict_last_node(&mut cluster, node);
         }
         cluster.run_millis(500);
         cluster.network = FAULT_FREE;
         cluster.run_until(5_000, all_in_bft);
+
         let now = MonoTime(cluster.now);
-        for (node, member) in &cluster.nodes {
+        for (node, host) in &cluster.nodes {
             let suspects: Vec<NodeId> = (1..=4)
                 .map(node_id)
-                .filter(|peer| member.protocol().monitor.level_of(*peer, now) > threat::Level::None)
+                .filter(|peer| host.protocol().monitor.level_of(*peer, now) > threat::Level::None)
                 .collect();
             assert_eq!(suspects, [], "seed {seed}: {node} suspects a replica");
         }
@@ -137,7 +147,7 @@ fn status_shows_acks_and_link_progress() {
         cluster.submit_to_first_voter(1, &[number]);
         cluster.wait_for(200, Cluster::all_done);
         for node in 1..=4 {
-            let Some(rounds) = cluster.replica(node).replica().rounds else { panic!("not in two-round mode") };
+            let Some(rounds) = cluster.replica(node).replica_status().rounds else { panic!("not in two-round mode") };
             for link in &rounds.links {
                 assert!(!link.prepared || link.acknowledged.len() >= 3, "{link:?}");
                 assert!(!link.committed || link.named.len() >= 3, "{link:?}");

@@ -5,12 +5,12 @@ use quorumscope_base::types::Term;
 use quorumscope_testing::cluster::node_id;
 use quorumscope_testing::properties;
 
-use super::Cluster;
+use super::{Cluster, FORGERIES_PER_ALARM};
 use crate::{Message, Phase, rounds};
 
 /// Makes n2 and n3 raise alarms.
 fn raise_alarms(cluster: &mut Cluster) {
-    for node in [2, 3].repeat(6) {
+    for node in [2, 3].repeat(FORGERIES_PER_ALARM) {
         cluster.step(node_id(node), Input::Forged { from: node_id(1) });
     }
 }
@@ -73,6 +73,7 @@ fn restarted_replica_retransmits_wishes() {
     cluster.request(node_id(3), &bundle);
     cluster.run_millis(400);
     assert_eq!([1, 2, 3, 4].map(|node| cluster.replica(node).term().0), [0, 0, 0, 1]);
+
     restart_all_and_heal(&mut cluster);
     assert_acknowledges(&mut cluster, 4);
 }
@@ -85,6 +86,7 @@ fn restarted_replica_retransmits_alarms() {
     raise_alarms(&mut cluster);
     cluster.run_millis(100);
     assert_eq!([3, 4].map(|node| cluster.replica(node).phase()), [Phase::Rounds, Phase::Stopped]);
+
     restart_all_and_heal(&mut cluster);
     cluster.wait_for(3_000, all_run_pbft);
 }
@@ -94,6 +96,8 @@ fn restarted_replica_retransmits_alarms() {
 fn restarted_replica_retransmits_evidence() {
     let mut cluster = Cluster::new(4, 1);
     cluster.drop_messages(|_, _, _| true);
+
+    // Two copies of n1 each propose another request at the same sequence number.
     for client in [1, 2] {
         let mut twin = Cluster::new(4, 1);
         twin.submit_to_first_voter(client, &[1]);
@@ -102,6 +106,7 @@ fn restarted_replica_retransmits_evidence() {
     }
     cluster.run_millis(100);
     assert_eq!([3, 4].map(|node| cluster.replica(node).phase()), [Phase::Rounds, Phase::Stopped]);
+
     restart_all_and_heal(&mut cluster);
     cluster.wait_for(3_000, all_run_pbft);
 }

@@ -4,25 +4,28 @@ use quorumscope_testing::cluster::{FAULT_FREE, FAULTY};
 use quorumscope_testing::{costly_seeds, sweep};
 
 use super::Cluster;
-use super::returning::{alarm, all_in, instances, short_dwell_cluster};
+use super::returning::{all_in_instance, current_instances, raise_alarm, short_dwell_cluster};
 use crate::Phase;
+use crate::config::INSTANCES_PER_ERA;
 
 /// Whether all honest replicas run the two-round protocol in the same era.
 fn has_returned(cluster: &Cluster) -> bool {
-    all_in(cluster, instances(cluster)[0]) && cluster.honest_replicas().all(|node| node.protocol().phase() == Phase::Rounds)
+    all_in_instance(cluster, current_instances(cluster)[0])
+        && cluster.honest_replicas().all(|node| node.protocol().phase() == Phase::Rounds)
 }
 
 /// A random run with alarms and fault-free periods. Returns the total number of switches to PBFT and back.
-fn random_run(mut cluster: Cluster) -> u64 {
+fn count_switches_in_random_run(mut cluster: Cluster) -> u64 {
     let mut acknowledged = Vec::new();
     for number in 1..=24 {
         cluster.submit_to_random_voter(number);
         cluster.network = if cluster.rng.below(3) == 0 { FAULTY } else { FAULT_FREE };
         if number == 1 || cluster.rng.below(5) == 0 {
             for node in cluster.voters() {
-                alarm(&mut cluster, node.0);
+                raise_alarm(&mut cluster, node.0);
             }
         }
+
         match cluster.rng.below(9) {
             0 | 1 => cluster.crash_random_node(2_500),
             2 => cluster.cut_random_link(),
@@ -34,29 +37,31 @@ fn random_run(mut cluster: Cluster) -> u64 {
         }
         cluster.run_random_duration(700);
     }
+
     acknowledged.extend(cluster.accepted_replies());
     cluster.heal();
     cluster.complete_all();
     // Byzantine replicas keep causing switches, so a replica may be fetching a snapshot at any moment.
     cluster.wait_for(20_000, Cluster::have_equal_states);
-    let done = cluster.run_until(30_000, |cluster| has_returned(cluster) && cluster.all_done());
-    assert!(done || !cluster.byzantine.is_empty(), "seed {}: {:?}", cluster.seed, instances(&cluster));
+    let is_done = cluster.run_until(30_000, |cluster| has_returned(cluster) && cluster.all_done());
+    assert!(is_done || !cluster.byzantine.is_empty(), "seed {}: {:?}", cluster.seed, current_instances(&cluster));
     cluster.run_millis(1_500);
     cluster.wait_for(20_000, Cluster::have_equal_states);
     cluster.assert_acks_retained(&acknowledged);
+
     // Each era has one switch, and each but the last has a return.
-    let last_instance = instances(&cluster).into_iter().max().unwrap_or_default();
-    let past_eras = last_instance / 3;
-    let has_switched = !last_instance.is_multiple_of(3);
+    let last_instance = current_instances(&cluster).into_iter().max().unwrap_or_default();
+    let past_eras = last_instance / INSTANCES_PER_ERA;
+    let has_switched = !last_instance.is_multiple_of(INSTANCES_PER_ERA);
     if has_switched { 2 * past_eras + 1 } else { 2 * past_eras }
 }
 
-/// Asserts that the runs average more than `minimum` switches to PBFT and back. For a longer search, set the
+/// Asserts that the runs average more than `min_average` switches to PBFT and back. For a longer search, set the
 /// environment variable `WANDER` to the number of seeds at build time.
-fn assert_random_runs_switch(seeds: u64, minimum: u64, start: impl Fn(u64) -> Cluster) {
+fn assert_random_runs_switch(seeds: u64, min_average: u64, start_cluster: impl Fn(u64) -> Cluster) {
     let seeds = option_env!("WANDER").and_then(|text| text.parse().ok()).unwrap_or(seeds);
-    let changes: u64 = costly_seeds(0..seeds).map(start).map(random_run).sum();
-    assert!(changes > minimum * seeds || !sweep::is_full_tier(), "{changes}");
+    let switch_count: u64 = costly_seeds(0..seeds).map(start_cluster).map(count_switches_in_random_run).sum();
+    assert!(switch_count > min_average * seeds || !sweep::is_full_tier(), "{switch_count}");
 }
 
 #[test]

@@ -6,8 +6,9 @@ use quorumscope_base::types::NodeId;
 use quorumscope_testing::cluster::{FAULT_FREE, FAULTY, node_id};
 use quorumscope_testing::{costly_seeds, sample_cases};
 
-use super::{Cluster, Message};
+use super::{Cluster, FORGERIES_PER_ALARM, Message};
 use crate::Phase;
+use crate::testing::STOP_PROMISE;
 
 fn phases(cluster: &Cluster) -> Vec<Phase> {
     cluster.nodes.values().map(|node| node.protocol().phase()).collect()
@@ -22,9 +23,9 @@ fn all_done_in_bft(cluster: &Cluster) -> bool {
 }
 
 /// Makes `node` convict the replica with the highest ID.
-pub(super) fn convict(cluster: &mut Cluster, node: u32) {
-    let last = node_id(cluster.nodes.len() as u32);
-    convict_node(cluster, node, last);
+pub(super) fn convict_last_node(cluster: &mut Cluster, node: u32) {
+    let last_node = node_id(cluster.nodes.len() as u32);
+    convict_node(cluster, node, last_node);
 }
 
 /// Makes `node` convict the replica `byzantine`.
@@ -54,10 +55,12 @@ fn switch_requires_f_plus_one_alarms() {
     cluster.wait_for(200, Cluster::all_done);
     let acknowledged = cluster.accepted_replies();
     assert_eq!(acknowledged.len(), 10);
-    convict(&mut cluster, 2);
+
+    convict_last_node(&mut cluster, 2);
     cluster.run_millis(2_000);
     assert_eq!(phases(&cluster), vec![Phase::Rounds; 4], "one false alarm causes no switch");
-    convict(&mut cluster, 3);
+
+    convict_last_node(&mut cluster, 3);
     cluster.wait_for(1_000, all_in_bft);
     for number in 11..=20 {
         cluster.submit_to_first_voter(1, &[number]);
@@ -72,7 +75,7 @@ fn switch_requires_f_plus_one_alarms() {
 #[test]
 fn six_forged_signatures_raise_alarm() {
     let mut cluster = Cluster::new(4, 1);
-    for _ in 0..6 {
+    for _ in 0..FORGERIES_PER_ALARM {
         for node in [2, 3] {
             cluster.step(node_id(node), Input::Forged { from: node_id(4) });
         }
@@ -104,7 +107,7 @@ fn pending_requests_are_ordered_by_pbft() {
     cluster.submit_at(&[2, 3, 4].map(node_id), 1, &[1]);
     cluster.run_millis(50);
     for node in [2, 3] {
-        convict(&mut cluster, node);
+        convict_last_node(&mut cluster, node);
     }
     cluster.wait_for(1_500, all_done_in_bft);
 }
@@ -115,19 +118,23 @@ fn replica_missing_switch_catches_up() {
     let mut cluster = Cluster::new(4, 1);
     cluster.submit_to_first_voter(1, &[1]);
     cluster.run_millis(50);
+
+    // The others switch while n4 is down.
     cluster.crash(4);
     for number in 2..=30 {
         cluster.submit_to_first_voter(1, &[number]);
         cluster.run_millis(20);
     }
     for node in [2, 3] {
-        convict(&mut cluster, node);
+        convict_last_node(&mut cluster, node);
     }
     cluster.wait_for(2_000, all_in_bft);
     for number in 31..=90 {
         cluster.submit_to_first_voter(1, &[number]);
         cluster.run_millis(20);
     }
+
+    // After a restart, they have only their stored state to offer.
     for node in [1, 2, 3] {
         cluster.restart(node);
     }
@@ -140,20 +147,21 @@ fn replica_missing_switch_catches_up() {
 /// Crashes one replica, at a different step of the switch in each run.
 #[test]
 fn switch_survives_one_crash_at_any_step() {
-    for events in sample_cases((0..700).step_by(5)) {
+    for event_count in sample_cases((0..700).step_by(5)) {
         let mut cluster = Cluster::new(4, 5);
         for number in 1..=6 {
             cluster.submit_to_first_voter(1, &[number]);
         }
         cluster.run_millis(8);
         for node in [2, 3] {
-            convict(&mut cluster, node);
+            convict_last_node(&mut cluster, node);
         }
-        cluster.process_events(events);
+
+        cluster.process_events(event_count);
         let acknowledged = cluster.accepted_replies();
-        cluster.restart(1 + (events / 5 % 4) as u32);
-        let done = cluster.run_until(20_000, all_done_in_bft);
-        assert!(done, "after {events}: {:?}", phases(&cluster));
+        cluster.restart(1 + (event_count / 5 % 4) as u32);
+        let is_done = cluster.run_until(20_000, all_done_in_bft);
+        assert!(is_done, "after {event_count}: {:?}", phases(&cluster));
         cluster.settle(2_000);
         cluster.assert_acks_retained(&acknowledged);
     }
@@ -170,9 +178,10 @@ pub(super) fn run_with_switch(cluster: &mut Cluster) {
         if number == switch_at {
             acknowledged = cluster.accepted_replies();
             for node in 1..=nodes {
-                convict(cluster, node);
+                convict_last_node(cluster, node);
             }
         }
+
         match cluster.rng.below(8) {
             0 => cluster.crash_random_node(1_000),
             1 => cluster.cut_random_link(),
@@ -181,10 +190,11 @@ pub(super) fn run_with_switch(cluster: &mut Cluster) {
         }
         cluster.run_random_duration(200);
     }
+
     cluster.network = FAULT_FREE;
     // Alarms are lost on restart, so repeat the conviction on each replica.
     for node in 1..=nodes {
-        convict(cluster, node);
+        convict_last_node(cluster, node);
     }
     cluster.heal_and_check();
     cluster.wait_for(10_000, all_done_in_bft);
@@ -210,7 +220,7 @@ fn seven_replicas_switch_safely_under_faults() {
 #[test]
 fn one_alarm_switches_if_rule_is_off() {
     let mut cluster = Cluster::without_rule(4, 1, Rule::HybridAlarmsOfSeveral);
-    convict(&mut cluster, 2);
+    convict_last_node(&mut cluster, 2);
     cluster.wait_for(2_000, all_in_bft);
 }
 
@@ -220,10 +230,10 @@ fn stop_is_sent_after_it_is_durable() {
     let sends_stop_early = |mut cluster: Cluster| {
         cluster.slow = [2, 3].map(node_id).into();
         for node in [2, 3] {
-            convict(&mut cluster, node);
+            convict_last_node(&mut cluster, node);
         }
         cluster.run_millis(500);
-        [2, 3].iter().any(|node| cluster.promised.contains_key(&(node_id(*node), vec![7, u64::from(*node)])))
+        [2, 3].iter().any(|node| cluster.promised.contains_key(&(node_id(*node), vec![STOP_PROMISE, u64::from(*node)])))
     };
     assert!(!sends_stop_early(Cluster::new(4, 1)));
     assert!(sends_stop_early(Cluster::without_rule(4, 1, Rule::HybridPersistBeforeStop)));
@@ -243,7 +253,7 @@ fn run_with_invalid_opening(mut cluster: Cluster) -> Cluster {
     cluster.run_millis(50);
     let acknowledged = cluster.accepted_replies();
     for node in 2..=4 {
-        convict(&mut cluster, node);
+        convict_last_node(&mut cluster, node);
     }
     cluster.run_until(5_000, all_in_bft);
     cluster.assert_agreement();

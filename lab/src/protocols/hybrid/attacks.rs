@@ -16,7 +16,7 @@ use quorumscope_core::protocols::hybrid::rounds::{
     Ack, Append, ChainLink, Committed, Decided, Mark, Message as TwoRoundMessage, Prepared, Rounds, StatusReport, Vote,
     Wish,
 };
-use quorumscope_core::protocols::hybrid::{Hybrid, Message, alarm, root};
+use quorumscope_core::protocols::hybrid::{Hybrid, Message, alarm_statement, era_root_checkpoint};
 use quorumscope_core::protocols::pbft::{self, Pbft, PrePrepare, Value, VoteTarget};
 use quorumscope_core::replica::evidence::Attestation;
 use quorumscope_core::replica::{Batch, Checkpoint};
@@ -71,10 +71,10 @@ fn attack_in_era(
     match message {
         Message::Opening(message) => {
             if attack == Attack::FalseOpening {
-                let forgery = forged_opening(message, &attacker.config.opening(era), attacker)?;
+                let forgery = forged_opening(message, &attacker.config.opening_config(era), attacker)?;
                 return Some(vec![Message::Opening(forgery)]);
             }
-            let forgeries = attack_in_pbft(attack, message, &attacker.config.opening(era), attacker)?;
+            let forgeries = attack_in_pbft(attack, message, &attacker.config.opening_config(era), attacker)?;
             return Some(forgeries.into_iter().map(Message::Opening).collect());
         }
         Message::Bft(message) => {
@@ -82,17 +82,17 @@ fn attack_in_era(
                 let forgery = forged_pbft_end(era, message, attacker)?;
                 return Some(vec![Message::Bft(message.clone()), forgery]);
             }
-            let forgeries = attack_in_pbft(attack, message, &attacker.config.bft(era), attacker)?;
+            let forgeries = attack_in_pbft(attack, message, &attacker.config.bft_config(era), attacker)?;
             return Some(forgeries.into_iter().map(Message::Bft).collect());
         }
         _ => {}
     }
 
-    let domain = Rounds::domain(&attacker.config.rounds(era));
+    let domain = Rounds::domain(&attacker.config.rounds_config(era));
     match attack {
         Attack::HidePrepared => hide_prepared(message, &domain, attacker).map(|message| vec![message]),
         Attack::FalseAlarm => {
-            let forgery = Message::Alarms(vec![(attacker.me, attacker.sign(&alarm(&domain)))]);
+            let forgery = Message::Alarms(vec![(attacker.me, attacker.sign(&alarm_statement(&domain)))]);
             Some(vec![forgery, message.clone()])
         }
         Attack::OtherCluster => sign_for_other_cluster(message, &domain, attacker).map(|message| vec![message]),
@@ -136,7 +136,7 @@ fn forged_pbft_end(era: u64, message: &pbft::Message, attacker: &mut Attacker<'_
         bytes: 0,
         snapshot: Hash256::ZERO,
     };
-    let root_checkpoint = root(empty_state, &domain);
+    let root_checkpoint = era_root_checkpoint(empty_state, &domain);
     let signature = attacker.sign(&root_checkpoint.statement(&domain));
     Some(Message::Root(Box::new((root_checkpoint, signature))))
 }
@@ -204,7 +204,7 @@ fn sign_for_other_cluster(
         Message::Stop(stop) if stop.replica == attacker.me => {
             signed_stop(stop.as_ref().clone(), &other_domain, attacker)
         }
-        Message::Alarms(_) => Message::Alarms(vec![(attacker.me, attacker.sign(&alarm(&other_domain)))]),
+        Message::Alarms(_) => Message::Alarms(vec![(attacker.me, attacker.sign(&alarm_statement(&other_domain)))]),
         _ => return None,
     })
 }

@@ -111,7 +111,7 @@ fn display_two_round_message(message: &TwoRoundMessage) -> MessageDisplay {
             .with_term(vote.term),
         TwoRoundMessage::Lead(lead) => {
             let votes: Vec<NodeId> = lead.votes.iter().map(|vote| vote.by).collect();
-            let start = lead.start().map(|start| start.mark);
+            let start = lead.highest_prepared().map(|start| start.mark);
             MessageKind::NewView
                 .display("Term {term} begins", values![term = lead.term, votes, start])
                 .with_term(lead.term)

@@ -11,12 +11,12 @@ use quorumscope_bft::Batch;
 use quorumscope_testing::cluster::Falsifiable;
 use quorumscope_testing::{properties, sign};
 
-use super::safety::domain;
+use super::safety::rounds_domain;
 use super::{Cluster, Message, Rounds};
 use crate::rounds::{Ack, ChainLink, Mark, Vote, Wish};
 
-fn signed_ack(domain: &Domain, signer: NodeId, mark: Mark, named: Option<Mark>) -> Ack {
-    Ack { mark, named, signature: sign(signer, &mark.acknowledge(domain, named)) }
+fn signed_ack(domain: &Domain, signer: NodeId, mark: Mark, confirmed: Option<Mark>) -> Ack {
+    Ack { mark, named: confirmed, signature: sign(signer, &mark.acknowledge(domain, confirmed)) }
 }
 
 /// A copy of `link` with the same requests but a different timestamp.
@@ -34,15 +34,15 @@ fn falsify_mark(rng: &mut Rng, mark: Mark) -> Mark {
     }
 }
 
-/// Replaces `message` with falsified messages, signed by `by` in `domain`.
+/// Replaces `message` with falsified messages, signed by `signer` in `domain`.
 pub(crate) fn falsify_message(rng: &mut Rng, domain: &Domain, signer: NodeId, message: Message) -> Vec<Message> {
     match message {
         Message::Append(mut append) => {
             match rng.below(4) {
                 0 if append.links.len() == 1 => {
-                    let changed = conflicting_link(&append.links[0]);
-                    let mark = Mark { hash: changed.hash(), ..append.ack.mark };
-                    append.links = vec![changed];
+                    let forged_link = conflicting_link(&append.links[0]);
+                    let mark = Mark { hash: forged_link.hash(), ..append.ack.mark };
+                    append.links = vec![forged_link];
                     append.ack = signed_ack(domain, signer, mark, append.ack.named);
                 }
                 1 => append.prepared = None,
@@ -52,12 +52,12 @@ pub(crate) fn falsify_message(rng: &mut Rng, domain: &Domain, signer: NodeId, me
             vec![Message::Append(append)]
         }
         Message::Ack(ack) => {
-            let (mark, named) = match rng.below(3) {
+            let (mark, confirmed) = match rng.below(3) {
                 0 => (falsify_mark(rng, ack.mark), ack.named),
                 1 => (ack.mark, Some(falsify_mark(rng, ack.mark))),
                 _ => (ack.mark, None),
             };
-            let mut forgery = signed_ack(domain, signer, mark, named);
+            let mut forgery = signed_ack(domain, signer, mark, confirmed);
             if rng.below(4) == 0 {
                 forgery.signature.0[0] ^= 1;
             }
@@ -69,14 +69,14 @@ pub(crate) fn falsify_message(rng: &mut Rng, domain: &Domain, signer: NodeId, me
             forgery.signature = sign(signer, &forgery.statement(domain));
             vec![Message::Vote(Arc::new(forgery))]
         }
-        Message::Lead(lead) => {
-            let mut forgery = (*lead).clone();
+        Message::Lead(proof) => {
+            let mut forgery = (*proof).clone();
             if rng.below(2) == 0 {
                 forgery.votes.pop();
             } else if let Some(own_vote) = forgery.votes.iter_mut().find(|vote| vote.by == signer) {
-                let mut changed = Vote { prepared: None, ..(**own_vote).clone() };
-                changed.signature = sign(signer, &changed.statement(domain));
-                *own_vote = Arc::new(changed);
+                let mut forged_vote = Vote { prepared: None, ..(**own_vote).clone() };
+                forged_vote.signature = sign(signer, &forged_vote.statement(domain));
+                *own_vote = Arc::new(forged_vote);
             }
             vec![Message::Lead(Arc::new(forgery))]
         }
@@ -114,7 +114,7 @@ pub(crate) fn falsify_message(rng: &mut Rng, domain: &Domain, signer: NodeId, me
 
 impl Falsifiable for Rounds<Switches> {
     fn falsify(rng: &mut Rng, signer: NodeId, message: Message) -> Vec<Message> {
-        falsify_message(rng, &domain(), signer, message)
+        falsify_message(rng, &rounds_domain(), signer, message)
     }
 
     fn is_rare(message: &Message) -> bool {
@@ -124,8 +124,13 @@ impl Falsifiable for Rounds<Switches> {
 
 #[test]
 fn tolerates_one_byzantine_replica_of_four() {
-    let kinds = ["LinkRejected", "Forged", "Ignored", "InvalidChunk", "TermEntered"];
-    properties::assert_survives_random_faults(300, 25, |seed| Cluster::new(4, seed).with_f_byzantine(), &kinds);
+    let expected_events = ["LinkRejected", "Forged", "Ignored", "InvalidChunk", "TermEntered"];
+    properties::assert_survives_random_faults(
+        300,
+        25,
+        |seed| Cluster::new(4, seed).with_f_byzantine(),
+        &expected_events,
+    );
 }
 
 #[test]

@@ -33,7 +33,7 @@ fn silent_leader_is_replaced() {
 /// The runs must produce each of these event kinds, none of which needs a Byzantine node.
 #[test]
 fn four_replicas_are_safe_and_live_under_faults() {
-    let kinds = [
+    let expected_events = [
         "Recovered",
         "RequestsRelayed",
         "Prepared",
@@ -46,7 +46,7 @@ fn four_replicas_are_safe_and_live_under_faults() {
         "TransferBegan",
         "Transferred",
     ];
-    properties::assert_survives_random_faults(300, 30, |seed| Cluster::new(4, seed), &kinds);
+    properties::assert_survives_random_faults(300, 30, |seed| Cluster::new(4, seed), &expected_events);
 }
 
 #[test]

@@ -11,13 +11,14 @@ use quorumscope_testing::cluster::{FAULTY, node_id};
 use quorumscope_testing::{costly_seeds, sign, sweep};
 
 use super::Cluster;
-use super::safety::domain;
-use crate::history::{Stop, begin, is_quorum};
+use super::safety::rounds_domain;
+use crate::history::{Stop, compute_start_history, is_stop_quorum};
 use crate::rounds::ChainLink;
+use crate::testing::{ACK_PROMISE, VOTE_PROMISE};
 
 /// The links that any replica holds, by hash.
-fn links(cluster: &Cluster) -> BTreeMap<Hash256, Arc<ChainLink>> {
-    let stored = cluster.nodes.values().flat_map(|node| node.protocol().chain.all());
+fn stored_links(cluster: &Cluster) -> BTreeMap<Hash256, Arc<ChainLink>> {
+    let stored = cluster.nodes.values().flat_map(|node| node.protocol().chain.all_links());
     stored.map(|link| (link.hash(), Arc::clone(link))).collect()
 }
 
@@ -37,15 +38,23 @@ fn history_contains(
     sequence == target_sequence && hash == target_hash
 }
 
-fn stop(cluster: &mut Cluster, node: NodeId) -> Option<Arc<Stop>> {
+fn stop_replica(cluster: &mut Cluster, node: NodeId) -> Option<Arc<Stop>> {
     cluster.act(node, |replica, now, out| replica.stop(now, out));
-    cluster.replica(node.0).statement()
+    cluster.replica(node.0).stop_statement()
 }
 
 /// The last link that each honest replica has executed. Each has a commit certificate.
-fn executed(cluster: &Cluster) -> Vec<(Sequence, Hash256)> {
-    let replicas = cluster.honest_replicas().map(|node| node.protocol()).filter(|replica| replica.committed > Sequence(0));
-    replicas.filter_map(|replica| Some((replica.committed, replica.chain.hash_at(replica.committed)?))).collect()
+fn last_executed_links(cluster: &Cluster) -> Vec<(Sequence, Hash256)> {
+    let mut links = Vec::new();
+    for node in cluster.honest_replicas() {
+        let replica = node.protocol();
+        if replica.committed > Sequence(0)
+            && let Some(hash) = replica.chain.hash_at(replica.committed)
+        {
+            links.push((replica.committed, hash));
+        }
+    }
+    links
 }
 
 /// All subsets of `stops` that have `size` elements.
@@ -64,13 +73,13 @@ fn subsets(stops: &[Arc<Stop>], size: usize) -> Vec<Vec<Arc<Stop>>> {
 fn without_certificates(signer: NodeId, mut stop: Stop) -> Arc<Stop> {
     stop.prepared = None;
     stop.stable = None;
-    stop.signature = sign(signer, &stop.statement(&domain()));
+    stop.signature = sign(signer, &stop.statement(&rounds_domain()));
     Arc::new(stop)
 }
 
 /// A random run with one Byzantine node, in which each replica stops at a different time. Returns the number of
 /// committed links.
-fn stopped_run(nodes: u32, seed: u64) -> u64 {
+fn run_with_staggered_stops(nodes: u32, seed: u64) -> u64 {
     let byzantine = node_id(1 + (seed % u64::from(nodes)) as u32);
     let mut cluster = Cluster::new(nodes, seed).with_byzantine(vec![byzantine]);
     cluster.network = FAULTY;
@@ -79,9 +88,10 @@ fn stopped_run(nodes: u32, seed: u64) -> u64 {
         cluster.submit_at(&[to], 1 + number % 3, &[number]);
         cluster.run_random_duration(120);
     }
+
     let mut stops = Vec::new();
     for node in (1..=nodes).map(node_id) {
-        if let Some(statement) = stop(&mut cluster, node) {
+        if let Some(statement) = stop_replica(&mut cluster, node) {
             stops.push(if statement.replica == byzantine {
                 without_certificates(byzantine, (*statement).clone())
             } else {
@@ -90,19 +100,24 @@ fn stopped_run(nodes: u32, seed: u64) -> u64 {
         }
         cluster.run_random_duration(60);
     }
+
     // Deliver the messages in flight; they must not affect the result.
     cluster.run_millis(1_000);
     cluster.assert_agreement();
 
     let quorum = ByzantineQuorum::new(&cluster.voters(), false);
-    let links = links(&cluster);
-    let executed = executed(&cluster);
-    for set in subsets(&stops, quorum.needed() as usize) {
-        assert!(is_quorum(&set, &quorum, None));
-        let history = begin(&set);
-        let mut backwards = set.clone();
-        backwards.reverse();
-        assert_eq!(begin(&backwards).end(), history.end(), "the order of the statements makes no difference");
+    let links = stored_links(&cluster);
+    let executed = last_executed_links(&cluster);
+    for stop_set in subsets(&stops, quorum.needed() as usize) {
+        assert!(is_stop_quorum(&stop_set, &quorum, None));
+        let history = compute_start_history(&stop_set);
+        let mut reversed = stop_set.clone();
+        reversed.reverse();
+        assert_eq!(
+            compute_start_history(&reversed).end(),
+            history.end(),
+            "the order of the statements makes no difference"
+        );
         for link in &executed {
             assert!(history_contains(&links, history.end(), *link), "seed {seed}: {link:?} is lost by {history:?}");
         }
@@ -113,24 +128,27 @@ fn stopped_run(nodes: u32, seed: u64) -> u64 {
 /// Any quorum of stop statements covers every committed entry (docs/reference/hybrid.md, section 4).
 #[test]
 fn any_stop_quorum_covers_all_committed_entries() {
-    for (nodes, seeds, minimum) in [(4, 0..300, 1_000), (7, 0..40, 100)] {
-        let committed: u64 = costly_seeds(seeds).map(|seed| stopped_run(nodes, seed)).sum();
-        assert!(committed > minimum || !sweep::is_full_tier(), "{nodes} replicas have committed {committed} links");
+    for (nodes, seeds, min_links) in [(4, 0..300, 1_000), (7, 0..40, 100)] {
+        let committed: u64 = costly_seeds(seeds).map(|seed| run_with_staggered_stops(nodes, seed)).sum();
+        assert!(committed > min_links || !sweep::is_full_tier(), "{nodes} replicas have committed {committed} links");
     }
 }
 
 /// With the rule disabled, a replica signs its stop statement and then helps to commit further entries.
 #[test]
 fn stopped_replica_sends_no_acks() {
-    let run = |mut cluster: Cluster| {
-        let stops: Vec<Arc<Stop>> = [2, 3, 4].map(node_id).into_iter().filter_map(|node| stop(&mut cluster, node)).collect();
+    let history_covers_commits = |mut cluster: Cluster| {
+        let stops: Vec<Arc<Stop>> =
+            [2, 3, 4].map(node_id).into_iter().filter_map(|node| stop_replica(&mut cluster, node)).collect();
         cluster.submit_to_first_voter(1, &[1]);
         cluster.run_millis(200);
-        let links = links(&cluster);
-        executed(&cluster).iter().all(|link| history_contains(&links, begin(&stops).end(), *link))
+        let links = stored_links(&cluster);
+        last_executed_links(&cluster)
+            .iter()
+            .all(|link| history_contains(&links, compute_start_history(&stops).end(), *link))
     };
-    assert!(run(Cluster::new(4, 1)));
-    assert!(!run(Cluster::without_rule(4, 1, Rule::HybridStopEndsAcks)));
+    assert!(history_covers_commits(Cluster::new(4, 1)));
+    assert!(!history_covers_commits(Cluster::without_rule(4, 1, Rule::HybridStopEndsAcks)));
 }
 
 /// docs/reference/hybrid.md, section 4: a stopped replica sends no further acknowledgements in that instance, even
@@ -139,7 +157,7 @@ fn stopped_replica_sends_no_acks() {
 fn stopped_replica_sends_no_acks_after_restart() {
     let mut cluster = Cluster::new(4, 1);
     for node in [2, 3, 4].map(node_id) {
-        stop(&mut cluster, node);
+        stop_replica(&mut cluster, node);
     }
     cluster.run_millis(50);
     for node in [2, 3, 4] {
@@ -149,8 +167,11 @@ fn stopped_replica_sends_no_acks_after_restart() {
     cluster.run_millis(5_000);
     assert!((1..=4).all(|node| cluster.replica(node).committed() == Sequence(0)));
     assert!((2..=4).all(|node| cluster.replica(node).has_stopped()));
-    let acknowledged = |from: u32| cluster.promised.keys().any(|(node, about)| *node == node_id(from) && about[0] < 3);
-    assert!((2..=4).all(|node| !acknowledged(node)));
+
+    let is_ack_or_vote = |kind: u64| kind == ACK_PROMISE || kind == VOTE_PROMISE;
+    let has_promised =
+        |from: u32| cluster.promised.keys().any(|(node, key)| *node == node_id(from) && is_ack_or_vote(key[0]));
+    assert!((2..=4).all(|node| !has_promised(node)));
 }
 
 /// A stop statement must prove its certificate and its checkpoint. No replica counts twice.
@@ -161,22 +182,22 @@ fn stop_set_requires_quorum_and_valid_certificates() {
         cluster.submit_to_first_voter(1, &[number]);
     }
     cluster.run_millis(300);
-    let stops: Vec<Arc<Stop>> = (1..=4).map(node_id).filter_map(|node| stop(&mut cluster, node)).collect();
+    let stops: Vec<Arc<Stop>> = (1..=4).map(node_id).filter_map(|node| stop_replica(&mut cluster, node)).collect();
     let quorum = ByzantineQuorum::new(&cluster.voters(), false);
-    assert!(is_quorum(&stops, &quorum, None));
-    assert!(is_quorum(&stops[..3], &quorum, None));
-    assert!(!is_quorum(&stops[..2], &quorum, None));
+    assert!(is_stop_quorum(&stops, &quorum, None));
+    assert!(is_stop_quorum(&stops[..3], &quorum, None));
+    assert!(!is_stop_quorum(&stops[..2], &quorum, None));
 
     let with_duplicate = [&stops[0], &stops[0], &stops[1]].map(Arc::clone);
-    assert!(!is_quorum(&with_duplicate, &quorum, None));
+    assert!(!is_stop_quorum(&with_duplicate, &quorum, None));
 
     let mut unproven = (*stops[2]).clone();
     let mut prepared = (**unproven.prepared.as_ref().expect("something is prepared")).clone();
     prepared.acks.pop();
     unproven.prepared = Some(Arc::new(prepared));
-    assert!(!is_quorum(&[Arc::clone(&stops[0]), Arc::clone(&stops[1]), Arc::new(unproven)], &quorum, None));
+    assert!(!is_stop_quorum(&[Arc::clone(&stops[0]), Arc::clone(&stops[1]), Arc::new(unproven)], &quorum, None));
 
     let mut claims = Vec::new();
-    stops[0].claims(&domain(), &mut claims);
+    stops[0].claims(&rounds_domain(), &mut claims);
     assert!(claims.len() > 3, "the statement and each signature in its certificates");
 }
