@@ -188,7 +188,7 @@ fn progress_spinner() -> ProgressBar {
 }
 
 fn make_report(bounds: BoundOptions, search: &mut Search, stop_reason: StopReason, elapsed: Duration) -> Report {
-    let SearchStats { states, transitions, depth, waiting, bytes, .. } = search.stats();
+    let SearchStats { states, transitions, depth, queued, bytes, .. } = search.stats();
     let seconds = elapsed.as_secs_f64().max(1e-6);
     Report {
         bounds,

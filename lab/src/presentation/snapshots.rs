@@ -166,7 +166,7 @@ impl View {
             let last_client = self.clients.keys().copied().filter(|client| client.0 <= MAX_OPEN_SESSIONS).max();
             for open_sessions in [None, last_client] {
                 if let Some(rebuilt) =
-                    replay_and_verify(MachineSetup { kind, open_sessions, ..MachineSetup::default() }.empty())
+                    replay_and_verify(MachineSetup { kind, open_sessions, ..MachineSetup::default() }.initial_machine())
                 {
                     return Some(rebuilt);
                 }

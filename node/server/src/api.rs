@@ -87,7 +87,7 @@ pub struct Context {
 
 impl Context {
     pub(crate) fn reading(&self, observation: Observation) -> ReplicaReading {
-        ReplicaReading { group: None, observation: now: observation, disk: self.disk.clone() }
+        ReplicaReading { group: None, observation, disk: self.disk.clone() }
     }
 
     fn into_service(self, limits: Limits) -> KvService {

@@ -183,7 +183,7 @@ impl Connection {
     pub(super) async fn health_inputs(&self) -> Result<(Peers, ReplicaReading), Rejection> {
         let observation = self.observe().await?;
         let Some(peers) = self.peers.upgrade() else { return Err(Rejection::Stopped(self.replica.failure().await)) };
-        Ok((peers, ReplicaReading { group: None, observation: now: observation, disk: self.disk.clone() }))
+        Ok((peers, ReplicaReading { group: None, observation, disk: self.disk.clone() }))
     }
 
     async fn status(&self) -> Result<Status, Rejection> {

@@ -34,7 +34,7 @@ impl PanelProps {
 
     /// Whether the file's solution is playing in place of the player's own attempt.
     fn is_watching_solution(&self) -> bool {
-        self.game.own.is_some()
+        self.game.user_attempt.is_some()
     }
 
     /// The result of the last turn that has played to its end.

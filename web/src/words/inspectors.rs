@@ -125,12 +125,12 @@ pub mod inspector {
     #[must_use]
     pub fn attack_period(byzantine_since: Time, attack_since: Time) -> String {
         if byzantine_since == attack_since {
-            format!("permanently since {}", self::format_time(byzantine_since))
+            format!("permanently since {}", format_time(byzantine_since))
         } else {
             format!(
                 "permanently since {}; current attack since {}",
-                self::format_time(byzantine_since),
-                self::format_time(attack_since)
+                format_time(byzantine_since),
+                format_time(attack_since)
             )
         }
     }

@@ -172,7 +172,7 @@ pub fn format_count(count: u64) -> String {
     if count < 1_000 {
         count.to_string()
     } else {
-        format!("{},{:03}", self::format_count(count / 1_000), count % 1_000)
+        format!("{},{:03}", format_count(count / 1_000), count % 1_000)
     }
 }
 
@@ -352,7 +352,7 @@ pub fn error_in_run(side: Side, problem: &str) -> String {
 /// Tooltip of a side's title.
 #[must_use]
 pub fn inspect_tooltip(side: Side, title: &str) -> String {
-    format!("{}. Click to inspect it.", self::side_label(side, title))
+    format!("{}. Click to inspect it.", side_label(side, title))
 }
 
 /// The heading of the rules of one kind.

@@ -90,6 +90,6 @@ impl NodeUnderTest for SupervisedNode {
         };
         let (stdout, stderr) = self.watchdog.take_output();
         let began_sync = std::mem::take(&mut self.tree.began_sync);
-        Output { stdout, stderr, next_wakeup: next: next_deadline, began_sync, failure: self.watchdog.verdict().or(failure) }
+        Output { stdout, stderr, next_wakeup: next_deadline, began_sync, failure: self.watchdog.verdict().or(failure) }
     }
 }

@@ -49,7 +49,7 @@ pub(crate) fn build_backup(config: &NodeConfig, peers: &Peers, copies: Vec<State
     }
     Some(GroupsBackup::Federation {
         parts: vec![LevelBackup { level, agents, groups: [cluster, data, programs] }],
-        missing_regions: lacking: missing_regions,
+        missing_regions,
     })
 }
 

@@ -11,7 +11,7 @@ use quorumscope_core::types::{LogIndex, NodeId, Term};
 
 use crate::presentation::view_model::{self, Block, Board, CommitChain, Tree, is_running};
 use crate::protocols::replica::board::format_request_count;
-use crate::text::{list, text};
+use crate::text::{format_nodes, text};
 use crate::view::View;
 
 /// Builds the tree of the newest `max_views` views.
@@ -132,7 +132,7 @@ fn describe_block(block: &Block, request_count: u64, parent: Option<Term>, repli
         ("; committed at {nodes}", &block.committed),
     ] {
         if !nodes.is_empty() {
-            let names = if nodes.len() == replica_count { "all".to_owned() } else { list(nodes) };
+            let names = if nodes.len() == replica_count { "all".to_owned() } else { format_nodes(nodes) };
             text.push_str(&text!(template, nodes = names));
         }
     }

@@ -276,7 +276,7 @@ fn read_bandwidth(value: Value<'_>) -> Result<NonZeroU32> {
 
 /// Overrides the settings in `all_settings` with the entries of `table`.
 fn read_settings(table: Value<'_>, mut all_settings: Settings) -> Result<Settings> {
-    let settings = all_settings.of_mut(table.names.protocol);
+    let settings = all_settings.for_protocol_mut(table.names.protocol);
     if let Some(profile) = table.read("profile", Deserialize::deserialize)? {
         settings.set_profile(profile);
     }
@@ -374,7 +374,7 @@ fn read_node(value: Value<'_>, overrides: &mut NodeSetup, common_settings: &Sett
 fn read_node_settings(table: Value<'_>, base: &Settings) -> Result<Settings> {
     let protocol = table.names.protocol;
     for value in table.present_values(&restart_keys(protocol)) {
-        if !base.of(protocol).may_differ(value.name) {
+        if !base.for_protocol(protocol).may_differ(value.name) {
             return Err(value.error("all nodes must share this setting: move it to [protocol-config]"));
         }
     }

@@ -91,7 +91,7 @@ impl TomlWriter {
     /// Writes the settings that differ from `base`.
     fn write_settings(&mut self, protocol: ProtocolName, mut settings: Settings, mut base: Settings) {
         let settings = settings.for_protocol_mut(protocol);
-        let base = base.of_mut(protocol);
+        let base = base.for_protocol_mut(protocol);
         if let Some(profile) = settings.profile().filter(|profile| Some(*profile) != base.profile()) {
             self.write_key("profile", quote(profile.name()));
             base.set_profile(profile);

@@ -203,7 +203,7 @@ fn set_timeouts(
 fn apply_settings(scenario: &mut Scenario, settings: SustainedSettings) {
     let mut all_settings = Settings::default();
     all_settings.for_each(|protocol_settings| protocol_settings.sustain(settings));
-    scenario.settings = all_settings.only(scenario.protocol);
+    scenario.settings = all_settings.keep_only(scenario.protocol);
 }
 
 /// Adds the adversity's steps. Returns the time of the last one, or a time by which a leader is elected.

@@ -175,7 +175,7 @@ fn status_response(config: &NodeConfig, peers: &Peers, readings: &[ReplicaReadin
 fn replica_status(
     node: NodeInfo,
     peers: &Peers,
-    ReplicaReading { observation: now: observation, disk, .. }: &ReplicaReading,
+    ReplicaReading { observation, disk, .. }: &ReplicaReading,
 ) -> ReplicaStatus {
     let status = &observation.status;
     let peer_statuses = peers.list().into_iter().map(|peer| PeerStatus {

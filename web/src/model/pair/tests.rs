@@ -62,7 +62,7 @@ fn current_pair(page: &Page) -> &Pair {
     page.model.player().pair().unwrap_or_else(|| panic!("no pair: {:?}", page.model.player().notice))
 }
 
-fn of_both<T>(page: &Page, read: impl Fn(&crate::model::Run) -> T) -> [T; 2] {
+fn read_both_runs<T>(page: &Page, read: impl Fn(&crate::model::Run) -> T) -> [T; 2] {
     page.model.player().both_runs().expect("a pair").map(read)
 }
 
@@ -84,7 +84,7 @@ fn before_and_after_diverge_at_command() {
     assert_eq!(current_pair(&page).setup.titles, ["Without “crash n1” at 650.0 ms", "With “crash n1” at 650.0 ms"]);
     let difference = current_pair(&page).difference.clone().expect("they differ");
     assert_eq!(difference.at, Time(650_000));
-    assert_eq!(difference.sentences, [words::NOTHING, "n1 crashed. The data on its disk survives."]);
+    assert_eq!(difference.sentences, [words::NO_EVENT, "n1 crashed. The data on its disk survives."]);
 
     page.dispatch(Action::Seek(Micros(100_000.0)));
     assert_eq!(read_both_runs(&page, |run| is_crashed(run, 1)), [false, false]);

@@ -82,7 +82,7 @@ fn detail_keeps_quoted_commands() {
     let detail = "n2 applied c2's “set t1 = c1's t2” (t3) at index 1".into();
     let counterexample = Counterexample { detail, ..witness_counterexample(Rule::OneVotePerTerm) };
     assert_eq!(
-        rules::detail(&counterexample, ProtocolName::Raft),
+        rules::violation_detail(&counterexample, ProtocolName::Raft),
         "n2 applied Bob's “set t1 = c1's t2” (term 3) at index 1."
     );
 }
