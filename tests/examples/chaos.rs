@@ -10,6 +10,9 @@ use clap::Parser;
 use quorumscope_tests::chaos::{self, Settings};
 use quorumscope_tests::cluster::PROTOCOLS;
 
+/// The longest time that a fault stays active after the cluster has resumed progress.
+const FAULT_HOLD_TIME: Duration = Duration::from_millis(1500);
+
 /// Runs native nodes under faults and checks what clients saw. Prints a Markdown table.
 #[derive(Parser)]
 struct Options {
@@ -36,11 +39,15 @@ fn main() -> ExitCode {
         eprintln!("error: there is no {}: name the program with --binary", binary.display());
         return ExitCode::FAILURE;
     }
+
     let seed = seed.unwrap_or_else(|| SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_secs());
-    let flag = if stale_reads { " --stale-reads" } else { "" };
-    println!("cargo xtask chaos --protocol {protocol} --minutes {minutes} --seed {seed}{flag}\n");
+    let stale_reads_flag = if stale_reads { " --stale-reads" } else { "" };
+    println!("cargo xtask chaos --protocol {protocol} --minutes {minutes} --seed {seed}{stale_reads_flag}\n");
+
     let length = Duration::from_secs(u64::from(minutes) * 60);
-    let hold = Duration::from_millis(1500);
-    println!("{}", chaos::run(&Settings { binary: &binary, protocol: &protocol, seed, length, hold, stale_reads }));
+    let settings =
+        Settings { binary: &binary, protocol: &protocol, seed, length, hold_time: FAULT_HOLD_TIME, stale_reads };
+    let report = chaos::run(&settings);
+    println!("{report}");
     ExitCode::SUCCESS
 }

@@ -63,7 +63,7 @@ impl ClusterPlan {
 
     /// Adds an override.
     #[must_use]
-    pub fn with(mut self, key: &'static str, value: impl ToString) -> Self {
+    pub fn with_override(mut self, key: &'static str, value: impl ToString) -> Self {
         self.overrides.insert(key, value.to_string());
         self
     }
@@ -72,7 +72,7 @@ impl ClusterPlan {
     #[must_use]
     pub fn with_snapshots_every(self, entries: u32) -> Self {
         match self.protocol.as_str() {
-            "raft" | "paxos" => self.with("CONSENSUS_SNAPSHOT_THRESHOLD", entries),
+            "raft" | "paxos" => self.with_override("CONSENSUS_SNAPSHOT_THRESHOLD", entries),
             _ => self,
         }
     }
@@ -105,6 +105,7 @@ impl Cluster {
             paused: None,
             sandbox,
         };
+
         let ClusterPlan { nodes, protocol, .. } = &cluster.plan;
         let port = cluster.sandbox.port;
         // An alias of `config generate`. The older binaries that benchmarks compare with know only this spelling.
@@ -126,13 +127,14 @@ impl Cluster {
             std::fs::copy(backup, cluster.sandbox.dir.join("backup")).expect("the backup is a file");
             command.push_str(" --backup backup");
             if !matches!(cluster.plan.protocol.as_str(), "raft" | "paxos") {
-                let signers =
-                    std::fs::copy(backup.with_file_name("cluster/cluster.toml"), cluster.sandbox.dir.join("old.toml"));
-                signers.expect("a signed backup is in its cluster's directory");
+                let old_cluster_file = backup.with_file_name("cluster/cluster.toml");
+                std::fs::copy(old_cluster_file, cluster.sandbox.dir.join("old.toml"))
+                    .expect("a signed backup is in its cluster's directory");
                 command.push_str(" --trust old.toml");
             }
         }
-        cluster.run(&command);
+        cluster.run_cli(&command);
+
         let token = std::fs::read_to_string(cluster.sandbox.dir.join("cluster/admin.token"));
         cluster.token = token.expect("`config generate` writes a token").trim().into();
         cluster
@@ -142,7 +144,7 @@ impl Cluster {
     pub fn launch(plan: ClusterPlan) -> Self {
         let mut cluster = Self::generate(plan, None);
         for node in cluster.nodes() {
-            cluster.format(node, "--init");
+            cluster.format_data_dir(node, "--init");
         }
         cluster.start_all();
         cluster
@@ -152,7 +154,7 @@ impl Cluster {
     pub fn restore(plan: ClusterPlan, backup: &Path) -> Self {
         let mut cluster = Self::generate(plan, Some(backup));
         for node in cluster.nodes() {
-            cluster.format(node, "--restore backup");
+            cluster.format_data_dir(node, "--restore backup");
         }
         cluster.start_all();
         cluster
@@ -160,22 +162,23 @@ impl Cluster {
 
     /// Returns the initial voters and the gateways.
     pub fn nodes(&self) -> Vec<u16> {
-        let regions = self.plan.regions.len() as u16;
-        (1..=regions + regions.max(1) * self.plan.nodes).collect()
+        let gateways = self.plan.regions.len() as u16;
+        let voters = gateways.max(1) * self.plan.nodes;
+        (1..=gateways + voters).collect()
     }
 
     /// Returns the initial voters except `node`.
-    pub fn others(&self, node: u16) -> Vec<u16> {
+    pub fn other_voters(&self, node: u16) -> Vec<u16> {
         (1..=self.plan.nodes).filter(|other| *other != node).collect()
     }
 
     /// The nodes that run and are not paused.
-    pub fn active(&self) -> Vec<u16> {
+    pub fn active_nodes(&self) -> Vec<u16> {
         self.processes.keys().copied().filter(|node| self.paused != Some(*node)).collect()
     }
 
     /// Builds a `quorumscope` command that runs in the cluster's directory. `arguments` is split at spaces.
-    pub fn command(&self, arguments: &str) -> Command {
+    pub fn cli_command(&self, arguments: &str) -> Command {
         let mut command = Command::new(std::path::absolute(&self.plan.binary).expect("the binary has a path"));
         command.args(arguments.split(' ')).current_dir(&self.sandbox.dir);
         command.envs(self.plan.overrides.iter().map(|(key, value)| (format!("QUORUMSCOPE_{key}"), value)));
@@ -184,29 +187,29 @@ impl Cluster {
     }
 
     /// Runs a command. Returns its output if it succeeds, and its error message if not.
-    pub fn try_run(&self, arguments: &str) -> Result<String, String> {
-        let output = self.command(arguments).output();
+    pub fn try_run_cli(&self, arguments: &str) -> Result<String, String> {
+        let output = self.cli_command(arguments).output();
         let output = output.unwrap_or_else(|error| panic!("cannot start {}: {error}", self.plan.binary.display()));
-        let text = |bytes| String::from_utf8_lossy(bytes).into_owned();
-        if output.status.success() { Ok(text(&output.stdout)) } else { Err(text(&output.stderr)) }
+        let to_text = |bytes| String::from_utf8_lossy(bytes).into_owned();
+        if output.status.success() { Ok(to_text(&output.stdout)) } else { Err(to_text(&output.stderr)) }
     }
 
     /// Runs a command that must succeed, and returns its output.
     #[track_caller]
-    pub fn run(&self, arguments: &str) -> String {
-        self.try_run(arguments).unwrap_or_else(|error| panic!("`quorumscope {arguments}` failed: {error}"))
+    pub fn run_cli(&self, arguments: &str) -> String {
+        self.try_run_cli(arguments).unwrap_or_else(|error| panic!("`quorumscope {arguments}` failed: {error}"))
     }
 
     /// Formats a node's data directory with `--init` or `--restore FILE`.
-    pub fn format(&self, node: u16, options: &str) {
-        self.run(&format!("node --config cluster/n{node}/node.toml {options}"));
+    pub fn format_data_dir(&self, node: u16, options: &str) {
+        self.run_cli(&format!("node --config cluster/n{node}/node.toml {options}"));
     }
 
     /// Starts a node without waiting for it.
     pub fn start(&mut self, node: u16) {
-        let mut command = self.command(&format!("node --config cluster/n{node}/node.toml"));
+        let mut command = self.cli_command(&format!("node --config cluster/n{node}/node.toml"));
         command.envs(self.environment.get(&node).cloned().unwrap_or_default());
-        let replaced = self.processes.insert(node, Process::start(&mut command, &self.sandbox.log(node)));
+        let replaced = self.processes.insert(node, Process::start(&mut command, &self.sandbox.log_path(node)));
         assert!(replaced.is_none(), "n{node} was running already");
     }
 
@@ -244,7 +247,7 @@ impl Cluster {
 
     /// Waits until a node exits.
     pub fn await_exit(&mut self, node: u16) -> ExitStatus {
-        let status = eventually(&format!("n{node} exits"), || self.process(node).ended());
+        let status = eventually(&format!("n{node} exits"), || self.process(node).exit_status());
         self.processes.remove(&node);
         status
     }
@@ -265,7 +268,7 @@ impl Cluster {
     /// Panics if a node has exited unexpectedly.
     pub fn assert_alive(&mut self) {
         for (node, process) in &mut self.processes {
-            if let Some(status) = process.ended() {
+            if let Some(status) = process.exit_status() {
                 panic!("n{node} exited by itself with {status}");
             }
         }
@@ -283,8 +286,8 @@ impl Cluster {
     }
 
     /// Returns a node's complete output, across restarts.
-    pub fn log(&self, node: u16) -> String {
-        std::fs::read_to_string(self.sandbox.log(node)).expect("the node has a log")
+    pub fn read_log(&self, node: u16) -> String {
+        std::fs::read_to_string(self.sandbox.log_path(node)).expect("the node has a log")
     }
 
     /// Whether a node is ready and has applied `index`.
@@ -322,26 +325,27 @@ impl Cluster {
     ///
     /// HotStuff rotates its leader every view and its nodes are often a view apart, so one report is enough there. On
     /// shards, this is the global group's leader.
-    pub fn leader(&self) -> u16 {
+    pub fn await_leader(&self) -> u16 {
         eventually("a majority names a leader", || {
-            let active_nodes = self.active();
-            let reported_leaders: Vec<_> = active_nodes.iter().filter_map(|node| self.leader_at(*node)).collect();
+            let active_nodes = self.active_nodes();
+            let reported_leaders: Vec<_> =
+                active_nodes.iter().filter_map(|node| self.leader_reported_by(*node)).collect();
             let votes = |node: u16| reported_leaders.iter().filter(|leader| **leader == node).count();
             let quorum = if self.plan.protocol == "hotstuff" { 1 } else { active_nodes.len() / 2 + 1 };
             active_nodes.iter().copied().filter(|node| votes(*node) >= quorum).max_by_key(|node| votes(*node))
         })
     }
 
-    fn leader_at(&self, node: u16) -> Option<u16> {
+    fn leader_reported_by(&self, node: u16) -> Option<u16> {
         if self.plan.shards.is_none() {
-            return number(&self.status(node)?["leader"]);
+            return node_number(&self.status(node)?["leader"]);
         }
         let shard_map = self.connect(node, ATTEMPT_TIMEOUT).request("GET /shards", "").ok()?.json();
-        number(&shard_map["groups"][0]["leader"])
+        node_number(&shard_map["groups"][0]["leader"])
     }
 
     /// Replaces a node's injected faults.
-    pub fn inject(&self, node: u16, faults: &Value) {
+    pub fn set_faults(&self, node: u16, faults: &Value) {
         let reply = self.connect(node, TIMEOUT).request("PUT /faults", &faults.to_string());
         assert!(reply.as_ref().is_ok_and(|reply| reply.status < 300), "n{node} did not take {faults}: {reply:?}");
     }
@@ -349,18 +353,20 @@ impl Cluster {
     /// Retries on each unpaused node in turn until one responds definitively. The request may be applied more than
     /// once.
     #[track_caller]
-    pub fn retry(&self, request: &str, headers: &str, body: &str) -> Reply {
-        let mut nodes = self.active().into_iter().cycle();
+    pub fn retry_request(&self, request: &str, headers: &str, body: &str) -> Reply {
+        let mut nodes = self.active_nodes().into_iter().cycle();
         eventually(&format!("`{request}` is answered"), || {
-            let reply = self.connect(nodes.next()?, ATTEMPT_TIMEOUT).request_with(request, headers, body).ok()?;
-            (!reply.is_rejection() && reply.status != 504).then_some(reply)
+            let reply =
+                self.connect(nodes.next()?, ATTEMPT_TIMEOUT).request_with_headers(request, headers, body).ok()?;
+            let is_definitive = !reply.is_rejection() && reply.status != 504;
+            is_definitive.then_some(reply)
         })
     }
 
     /// Sets a key and returns the index of the write.
     #[track_caller]
     pub fn set(&self, key: &str, value: &str) -> u64 {
-        let reply = self.retry(&format!("PUT /kv/{key}"), "", value);
+        let reply = self.retry_request(&format!("PUT /kv/{key}"), "", value);
         assert_eq!(reply.status, 200, "{reply:?}");
         reply.json()["index"].as_u64().or(reply.revision()).expect("a write has an index, or on shards a revision")
     }
@@ -368,13 +374,13 @@ impl Cluster {
     /// Reads a key linearizably.
     #[track_caller]
     pub fn get(&self, key: &str) -> Option<String> {
-        let reply = self.retry(&format!("GET /kv/{key}"), "", "");
+        let reply = self.retry_request(&format!("GET /kv/{key}"), "", "");
         assert!(matches!(reply.status, 200 | 404), "{reply:?}");
-        reply.text("value")
+        reply.string_field("value")
     }
 
     /// Checks that a node's own state holds these keys and values once it has applied `index`.
-    pub fn assert_holds(&mut self, node: u16, index: u64, pairs: &[(String, String)]) {
+    pub fn assert_has_keys(&mut self, node: u16, index: u64, pairs: &[(String, String)]) {
         self.await_applied(node, index);
         let mut connection = self.connect(node, TIMEOUT);
         // A sharded node answers a linearizable read from its own state.
@@ -384,12 +390,16 @@ impl Cluster {
             let reply = eventually(&format!("n{node} answers `{request}`"), || {
                 connection.request(&request, "").ok().filter(|reply| !reply.is_rejection())
             });
-            assert_eq!(reply.text("value").as_ref(), Some(value), "n{node} lost the acknowledged {key}: {reply:?}");
+            assert_eq!(
+                reply.string_field("value").as_ref(),
+                Some(value),
+                "n{node} lost the acknowledged {key}: {reply:?}"
+            );
         }
     }
 }
 
 /// The number in a node's name, such as 2 in `"n2"`.
-pub fn number(name: &Value) -> Option<u16> {
+pub fn node_number(name: &Value) -> Option<u16> {
     name.as_str()?.strip_prefix('n')?.parse().ok()
 }

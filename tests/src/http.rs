@@ -9,6 +9,9 @@ use std::time::Duration;
 
 use serde_json::Value;
 
+/// The maximum number of headers in a response. Our servers and etcd send fewer.
+const MAX_HEADERS: usize = 24;
+
 /// A response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Reply {
@@ -27,7 +30,7 @@ impl Reply {
     }
 
     /// A string field of the body.
-    pub fn text(&self, field: &str) -> Option<String> {
+    pub fn string_field(&self, field: &str) -> Option<String> {
         self.json()[field].as_str().map(str::to_owned)
     }
 
@@ -69,11 +72,11 @@ impl Connection {
 
     /// Sends a request such as `PUT /kv/x` and waits for the response.
     pub fn request(&mut self, request: &str, body: &str) -> Result<Reply, RequestError> {
-        self.request_with(request, "", body)
+        self.request_with_headers(request, "", body)
     }
 
     /// Like [`Self::request`], with more header lines. Each ends in CRLF.
-    pub fn request_with(&mut self, request: &str, headers: &str, body: &str) -> Result<Reply, RequestError> {
+    pub fn request_with_headers(&mut self, request: &str, headers: &str, body: &str) -> Result<Reply, RequestError> {
         self.send(request, headers, body)?;
         self.receive()
     }
@@ -85,7 +88,7 @@ impl Connection {
             None => self.connect().map_err(|_| RequestError::NotSent)?,
         };
         let content_type = if body.starts_with('{') { "Content-Type: application/json\r\n" } else { "" };
-        let text = message(self.port, request, &format!("{}{content_type}{headers}", self.authorization), body);
+        let text = format_request(self.port, request, &format!("{}{content_type}{headers}", self.authorization), body);
         stream.write_all(text.as_bytes()).map_err(|_| RequestError::NoResponse)?;
         self.stream = Some(stream);
         Ok(())
@@ -103,9 +106,13 @@ impl Connection {
                 Ok(0) | Err(_) => return Err(RequestError::NoResponse),
                 Ok(count) => received.extend_from_slice(&buffer[..count]),
             }
-            if let Some(status) = parse(&received, &mut body) {
+            if let Some(status) = parse_response(&received, &mut body) {
                 self.stream = Some(stream);
-                return Ok(Reply { status, body: String::from_utf8_lossy(&body).into_owned(), etag: etag(&received) });
+                return Ok(Reply {
+                    status,
+                    body: String::from_utf8_lossy(&body).into_owned(),
+                    etag: parse_etag(&received),
+                });
             }
         }
     }
@@ -126,15 +133,15 @@ fn is_idle(stream: &TcpStream) -> bool {
         && stream.set_nonblocking(false).is_ok()
 }
 
-fn etag(response: &[u8]) -> Option<String> {
-    let mut headers = [httparse::EMPTY_HEADER; 24];
+fn parse_etag(response: &[u8]) -> Option<String> {
+    let mut headers = [httparse::EMPTY_HEADER; MAX_HEADERS];
     httparse::Response::new(&mut headers).parse(response).ok()?;
     let header = headers.iter().find(|header| header.name.eq_ignore_ascii_case("etag"))?;
     Some(String::from_utf8_lossy(header.value).into_owned())
 }
 
 /// Formats an HTTP/1.1 request.
-pub fn message(port: u16, request: &str, headers: &str, body: &str) -> String {
+pub fn format_request(port: u16, request: &str, headers: &str, body: &str) -> String {
     format!("{request} HTTP/1.1\r\nHost: 127.0.0.1:{port}\r\n{headers}Content-Length: {}\r\n\r\n{body}", body.len())
 }
 
@@ -142,36 +149,48 @@ pub fn message(port: u16, request: &str, headers: &str, body: &str) -> String {
 ///
 /// # Panics
 /// Panics if `received` is not valid HTTP.
-pub fn parse(received: &[u8], body: &mut Vec<u8>) -> Option<u16> {
-    let mut headers = [httparse::EMPTY_HEADER; 24];
+pub fn parse_response(received: &[u8], body: &mut Vec<u8>) -> Option<u16> {
+    let mut headers = [httparse::EMPTY_HEADER; MAX_HEADERS];
     let mut response = httparse::Response::new(&mut headers);
     let httparse::Status::Complete(head_length) = response.parse(received).expect("the server speaks HTTP") else {
         return None;
     };
-    let header = |name| response.headers.iter().find(|header| header.name.eq_ignore_ascii_case(name));
-    let mut rest = &received[head_length..];
+    let find_header = |name| response.headers.iter().find(|header| header.name.eq_ignore_ascii_case(name));
+    let mut unparsed = &received[head_length..];
     body.clear();
-    if header("transfer-encoding").is_none() {
-        let length = header("content-length").and_then(|header| str::from_utf8(header.value).ok()?.parse().ok());
-        body.extend_from_slice(rest.get(..length.unwrap_or(0))?);
+    if find_header("transfer-encoding").is_none() {
+        let length = find_header("content-length").and_then(|header| str::from_utf8(header.value).ok()?.parse().ok());
+        body.extend_from_slice(unparsed.get(..length.unwrap_or(0))?);
         return response.code;
     }
+
+    // The body is chunked. Each chunk ends in CRLF, and an empty chunk is the last.
     loop {
-        let httparse::Status::Complete((start, size)) = httparse::parse_chunk_size(rest).expect("a chunk") else {
+        let httparse::Status::Complete((start, size)) = httparse::parse_chunk_size(unparsed).expect("a chunk") else {
             return None;
         };
         if size == 0 {
-            let is_complete = rest.ends_with(b"\r\n\r\n");
+            let is_complete = unparsed.ends_with(b"\r\n\r\n");
             return if is_complete { response.code } else { None };
         }
         let end = start + size as usize;
-        body.extend_from_slice(rest.get(start..end)?);
-        rest = rest.get(end + 2..)?;
+        body.extend_from_slice(unparsed.get(start..end)?);
+        unparsed = unparsed.get(end + 2..)?;
     }
 }
 
 /// The sum of all series of a metric in Prometheus text. `None` if there is no such metric.
-pub fn metric(text: &str, name: &str) -> Option<f64> {
-    let series = text.lines().filter_map(|line| line.strip_prefix(name)).filter(|rest| rest.starts_with([' ', '{']));
-    series.filter_map(|rest| rest.rsplit(' ').next()?.parse::<f64>().ok()).reduce(|sum, value| sum + value)
+pub fn sum_metric(text: &str, name: &str) -> Option<f64> {
+    let mut sum: Option<f64> = None;
+    for line in text.lines() {
+        let Some(labels_and_value) = line.strip_prefix(name) else { continue };
+        // Skip a metric whose name only starts with `name`.
+        if !labels_and_value.starts_with([' ', '{']) {
+            continue;
+        }
+        if let Some(Ok(value)) = labels_and_value.rsplit(' ').next().map(str::parse::<f64>) {
+            sum = Some(sum.unwrap_or(0.0) + value);
+        }
+    }
+    sum
 }

@@ -16,19 +16,22 @@ use std::time::{Duration, Instant};
 /// How long the harness waits for something that must happen. It is generous, because tests share a loaded machine.
 pub const TIMEOUT: Duration = Duration::from_secs(60);
 
+/// The pause between two attempts.
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
+
 /// Polls until `attempt` returns a value.
 ///
 /// # Panics
 /// Panics if that takes longer than [`TIMEOUT`].
 #[track_caller]
-pub fn eventually<T>(what: &str, mut attempt: impl FnMut() -> Option<T>) -> T {
+pub fn eventually<T>(description: &str, mut attempt: impl FnMut() -> Option<T>) -> T {
     let start = Instant::now();
     loop {
         if let Some(value) = attempt() {
             return value;
         }
-        assert!(start.elapsed() < TIMEOUT, "timed out after {TIMEOUT:?} waiting until {what}");
-        std::thread::sleep(Duration::from_millis(10));
+        assert!(start.elapsed() < TIMEOUT, "timed out after {TIMEOUT:?} waiting until {description}");
+        std::thread::sleep(POLL_INTERVAL);
     }
 }
 
@@ -37,11 +40,12 @@ pub fn eventually<T>(what: &str, mut attempt: impl FnMut() -> Option<T>) -> T {
 /// # Panics
 /// Panics if that takes longer than [`TIMEOUT`].
 #[track_caller]
-pub fn wait_until(what: &str, mut condition: impl FnMut() -> bool) {
-    eventually(what, || condition().then_some(()));
+pub fn wait_until(description: &str, mut condition: impl FnMut() -> bool) {
+    eventually(description, || condition().then_some(()));
 }
 
 /// The nearest-rank percentile of sorted samples. `None` without samples.
 pub fn percentile<T: Copy>(sorted: &[T], percent: usize) -> Option<T> {
-    sorted.get((sorted.len() * percent).div_ceil(100).saturating_sub(1)).copied()
+    let rank = (sorted.len() * percent).div_ceil(100);
+    sorted.get(rank.saturating_sub(1)).copied()
 }

@@ -13,46 +13,50 @@ const LOG_LINES: usize = 25;
 
 /// A child process that is killed and reaped on drop.
 #[derive(Debug)]
-pub struct Process(Child);
+pub struct Process {
+    child: Child,
+}
 
 impl Process {
     /// Starts a command and appends its output to `log`.
     pub fn start(command: &mut Command, log: &Path) -> Self {
-        let open = || File::options().create(true).append(true).open(log).expect("the log can be written");
-        let child = command.stdin(Stdio::null()).stdout(open()).stderr(open()).spawn();
-        Self(child.unwrap_or_else(|error| panic!("cannot start {:?}: {error}", command.get_program())))
+        let open_log = || File::options().create(true).append(true).open(log).expect("the log can be written");
+        let child = command.stdin(Stdio::null()).stdout(open_log()).stderr(open_log()).spawn();
+        let child = child.unwrap_or_else(|error| panic!("cannot start {:?}: {error}", command.get_program()));
+        Self { child }
     }
 
     /// The process id.
     pub fn id(&self) -> u32 {
-        self.0.id()
+        self.child.id()
     }
 
     /// Sends a signal, unless the process has ended.
     pub fn signal(&mut self, signal: Signal) {
-        if self.ended().is_none() {
-            rustix::process::kill_process(Pid::from_child(&self.0), signal).expect("the child can be signalled");
+        if self.exit_status().is_none() {
+            rustix::process::kill_process(Pid::from_child(&self.child), signal).expect("the child can be signalled");
         }
     }
 
     /// Sends SIGSTOP and waits until the process has stopped.
     pub fn pause(&mut self) {
         self.signal(Signal::STOP);
-        let outcome = rustix::process::waitpid(Some(Pid::from_child(&self.0)), rustix::process::WaitOptions::UNTRACED);
+        let outcome =
+            rustix::process::waitpid(Some(Pid::from_child(&self.child)), rustix::process::WaitOptions::UNTRACED);
         assert!(matches!(outcome, Ok(Some((_, status))) if status.stopped()), "the process did not pause: {outcome:?}");
     }
 
     /// The exit status, if the process has ended.
-    pub fn ended(&mut self) -> Option<ExitStatus> {
-        self.0.try_wait().expect("a child has a status")
+    pub fn exit_status(&mut self) -> Option<ExitStatus> {
+        self.child.try_wait().expect("a child has a status")
     }
 }
 
 impl Drop for Process {
     fn drop(&mut self) {
         // The process may have exited already.
-        let _ = self.0.kill();
-        let _ = self.0.wait();
+        let _ = self.child.kill();
+        let _ = self.child.wait();
     }
 }
 
@@ -81,7 +85,7 @@ impl Sandbox {
     }
 
     /// The log file of node `node`.
-    pub fn log(&self, node: u16) -> PathBuf {
+    pub fn log_path(&self, node: u16) -> PathBuf {
         self.dir.join(format!("n{node}.log"))
     }
 }
@@ -106,10 +110,11 @@ impl Drop for Sandbox {
             let _ = fs::remove_dir_all(&self.dir);
             return;
         }
-        for path in (1..10).map(|node| self.log(node)) {
+        for path in (1..10).map(|node| self.log_path(node)) {
             let Ok(text) = fs::read_to_string(&path) else { continue };
             let lines: Vec<_> = text.lines().collect();
-            eprintln!("--- {}\n{}", path.display(), lines[lines.len().saturating_sub(LOG_LINES)..].join("\n"));
+            let tail = &lines[lines.len().saturating_sub(LOG_LINES)..];
+            eprintln!("--- {}\n{}", path.display(), tail.join("\n"));
         }
         eprintln!("logs and data are kept in {}", self.dir.display());
     }

@@ -78,7 +78,7 @@ pub fn check() -> Result<()> {
     let metadata = paths::output(&mut paths::cargo(&["metadata", "--locked", "--no-deps", "--format-version", "1"]))?;
     let metadata: Value = serde_json::from_slice(&metadata)?;
     let mut violations = forbidden_dependencies(&metadata)?;
-    violations.extend(cycles::find(&paths::root())?);
+    violations.extend(cycles::find_violations(&paths::root())?);
     if !paths::root().join("STATUS.md").exists() {
         violations.push("STATUS.md is missing: it lists what exists and what does not".into());
     }
@@ -92,12 +92,14 @@ fn forbidden_dependencies(metadata: &Value) -> Result<Vec<String>> {
     let mut violations = Vec::new();
     for package in metadata["packages"].as_array().context("cargo metadata lists no packages")? {
         let name = package["name"].as_str().context("a package has no name")?;
-        let Some((_, allowed)) = ALLOWED_DEPENDENCIES.iter().find(|(from, _)| *from == name) else { continue };
+        let Some((_, allowed)) = ALLOWED_DEPENDENCIES.iter().find(|(restricted, _)| *restricted == name) else {
+            continue;
+        };
         for dependency in package["dependencies"].as_array().context("a package lists no dependencies")? {
-            let to = dependency["name"].as_str().context("a dependency has no name")?;
-            if dependency["path"].is_string() && dependency["kind"] != "dev" && !allowed.contains(&to) {
+            let dependency_name = dependency["name"].as_str().context("a dependency has no name")?;
+            if dependency["path"].is_string() && dependency["kind"] != "dev" && !allowed.contains(&dependency_name) {
                 violations.push(format!(
-                    "{name} may not depend on {to}: see the dependency rules in xtask/src/architecture.rs"
+                    "{name} may not depend on {dependency_name}: see the dependency rules in xtask/src/architecture.rs"
                 ));
             }
         }

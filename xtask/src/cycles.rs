@@ -18,28 +18,35 @@ const NODE_LAYERS: [&str; 6] = ["os", "storage", "setup", "net", "runtime", "nod
 type Imports = BTreeMap<(String, String), String>;
 
 /// Returns one message for each import that is part of a cycle or violates the layer order of `node`.
-pub fn find(root: &Path) -> io::Result<Vec<String>> {
-    let mut core = Imports::new();
-    let mut lab = Imports::new();
-    let mut node = Imports::new();
-    let mut base = Imports::new();
-    let mut machine = Imports::new();
-    read(root, "core/base/src", &mut base)?;
-    read(root, "core/machine/src", &mut machine)?;
-    read(root, "core/src", &mut core)?;
-    read(root, "lab/src", &mut lab)?;
-    read(root, "node/src", &mut node)?;
+pub fn find_violations(root: &Path) -> io::Result<Vec<String>> {
+    let imports_in = |dir: &str| -> io::Result<Imports> {
+        let mut imports = Imports::new();
+        collect_imports(root, dir, &mut imports)?;
+        Ok(imports)
+    };
+    let base = imports_in("core/base/src")?;
+    let machine = imports_in("core/machine/src")?;
+    let core = imports_in("core/src")?;
+    let mut lab = imports_in("lab/src")?;
+    let node = imports_in("node/src")?;
     lab.retain(|(from, _), _| LAB_LAYERS.contains(&from.as_str()));
-    Ok([cycles(&base), cycles(&machine), cycles(&core), cycles(&lab), layer_violations(&node, &NODE_LAYERS)].concat())
+    Ok([
+        cyclic_imports(&base),
+        cyclic_imports(&machine),
+        cyclic_imports(&core),
+        cyclic_imports(&lab),
+        layer_violations(&node, &NODE_LAYERS),
+    ]
+    .concat())
 }
 
-fn read(root: &Path, path: &str, imports: &mut Imports) -> io::Result<()> {
+fn collect_imports(root: &Path, path: &str, imports: &mut Imports) -> io::Result<()> {
     if root.join(path).is_dir() {
         for entry in fs::read_dir(root.join(path))? {
             let name = entry?.file_name().to_string_lossy().into_owned();
             let stem = name.trim_end_matches(".rs");
             if !stem.ends_with("tests") && stem != "testing" {
-                read(root, &format!("{path}/{name}"), imports)?;
+                collect_imports(root, &format!("{path}/{name}"), imports)?;
             }
         }
     } else if let Some(stem) = path.strip_suffix(".rs") {
@@ -70,13 +77,17 @@ fn production_code(source: &str) -> String {
 /// Returns the top-level names imported by a module that is `depth` levels below the crate root.
 fn imported_names(source: &str, depth: usize) -> BTreeSet<String> {
     let code = production_code(source).replace(&"super::".repeat(depth), "crate::");
-    let name = |path: &str| path.trim_start().chars().take_while(|c| c.is_alphanumeric() || *c == '_').collect();
+    let leading_identifier = |path: &str| {
+        path.trim_start().chars().take_while(|character| character.is_alphanumeric() || *character == '_').collect()
+    };
     let mut names = BTreeSet::new();
     for path in code.split("crate::").skip(1) {
-        names.insert(name(path));
+        names.insert(leading_identifier(path));
+
+        // In `crate::{a::{y, z}, b}`, each name directly inside the outer braces is an import too.
         let mut brace_depth = 0;
-        for (offset, c) in path.char_indices() {
-            match c {
+        for (offset, character) in path.char_indices() {
+            match character {
                 '{' => brace_depth += 1,
                 '}' => brace_depth -= 1,
                 _ => {}
@@ -84,8 +95,8 @@ fn imported_names(source: &str, depth: usize) -> BTreeSet<String> {
             if brace_depth == 0 {
                 break;
             }
-            if brace_depth == 1 && matches!(c, '{' | ',') {
-                names.insert(name(&path[offset + 1..]));
+            if brace_depth == 1 && matches!(character, '{' | ',') {
+                names.insert(leading_identifier(&path[offset + 1..]));
             }
         }
     }
@@ -93,19 +104,20 @@ fn imported_names(source: &str, depth: usize) -> BTreeSet<String> {
     names
 }
 
-fn cycles(imports: &Imports) -> Vec<String> {
-    let cyclic = imports.iter().filter(|((from, to), _)| from != to && reaches(imports, to, from));
+fn cyclic_imports(imports: &Imports) -> Vec<String> {
+    let cyclic = imports.iter().filter(|((from, to), _)| from != to && depends_on(imports, to, from));
     cyclic.map(|((from, to), file)| format!("{file} imports `{to}`, which depends on `{from}`")).collect()
 }
 
 /// Reports imports of higher layers. Names outside `layers` count too, because a root re-export could hide any import.
 fn layer_violations(imports: &Imports, layers: &[&str]) -> Vec<String> {
-    let rank = |name: &str| layers.iter().position(|layer| *layer == name);
-    let upward = imports.iter().filter(|((from, to), _)| rank(to).is_none() || rank(to) > rank(from));
+    let layer_index = |name: &str| layers.iter().position(|layer| *layer == name);
+    let upward =
+        imports.iter().filter(|((from, to), _)| layer_index(to).is_none() || layer_index(to) > layer_index(from));
     upward.map(|((from, to), file)| format!("{file} imports `{to}`, which is not in a layer below `{from}`")).collect()
 }
 
-fn reaches(imports: &Imports, start: &str, goal: &str) -> bool {
+fn depends_on(imports: &Imports, start: &str, goal: &str) -> bool {
     let mut visited = BTreeSet::new();
     let mut stack = vec![start];
     while let Some(module) = stack.pop() {
@@ -130,7 +142,7 @@ mod tests {
     #[test]
     fn cycle_check_reports_only_cyclic_imports() {
         let count_violations = |pairs: &[(&str, &str)]| {
-            cycles(&pairs.iter().map(|&(from, to)| ((from.into(), to.into()), String::new())).collect()).len()
+            cyclic_imports(&pairs.iter().map(|&(from, to)| ((from.into(), to.into()), String::new())).collect()).len()
         };
         assert_eq!(count_violations(&[("a", "a"), ("a", "b"), ("b", "c"), ("a", "c")]), 0);
         assert_eq!(count_violations(&[("a", "b"), ("b", "c"), ("c", "a"), ("d", "a")]), 3);

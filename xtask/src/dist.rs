@@ -13,23 +13,26 @@ const VERSION: &str = env!("CARGO_PKG_VERSION");
 /// Builds the executable, the npm tarball, the static site and their checksums.
 pub fn build() -> Result<()> {
     let out = paths::root().join("target/dist");
-    paths::empty(&out)?;
+    paths::create_empty_dir(&out)?;
     site::build_with_page()?;
     size::compress(&paths::dist())?;
-    let release = ["build", "--locked", "--release", "-p", "quorumscope", "--features", "embed-page"];
-    let (binary, package) = paths::join(|| paths::run(&mut paths::cargo(&release)), package::build);
-    binary.and(package)?;
+    let release_arguments = ["build", "--locked", "--release", "-p", "quorumscope", "--features", "embed-page"];
+    let (binary_result, package_result) =
+        paths::run_in_parallel(|| paths::run(&mut paths::cargo(&release_arguments)), package::build);
+    binary_result.and(package_result)?;
 
     let tarball = format!("quorumscope-{VERSION}.tgz");
-    let archive = format!("quorumscope-site-{VERSION}.tar.gz");
+    let site_archive = format!("quorumscope-site-{VERSION}.tar.gz");
     fs::copy(paths::target().join("release/quorumscope"), out.join("quorumscope"))?;
     paths::run(Command::new("npm").args(["pack", "--loglevel=warn"]).arg(package::output_dir()).current_dir(&out))?;
-    paths::run(Command::new("tar").args(["-czf", &archive, "-C"]).arg(paths::dist()).arg(".").current_dir(&out))?;
+    paths::run(Command::new("tar").args(["-czf", &site_archive, "-C"]).arg(paths::dist()).arg(".").current_dir(&out))?;
     // macOS has only `shasum`. Both print the same format.
-    let (program, options) = if tools::has("sha256sum") { ("sha256sum", &[][..]) } else { ("shasum", &["-a256"][..]) };
-    let sums =
-        paths::output(Command::new(program).args(options).args(["quorumscope", &tarball, &archive]).current_dir(&out))?;
-    fs::write(out.join("SHA256SUMS"), sums)?;
+    let (program, options) =
+        if tools::is_in_path("sha256sum") { ("sha256sum", &[][..]) } else { ("shasum", &["-a256"][..]) };
+    let checksums = paths::output(
+        Command::new(program).args(options).args(["quorumscope", &tarball, &site_archive]).current_dir(&out),
+    )?;
+    fs::write(out.join("SHA256SUMS"), checksums)?;
     eprintln!("the release is in {}", out.display());
 
     paths::run(tools::playwright("dist")?.env("QUORUMSCOPE_BIN", out.join("quorumscope")))

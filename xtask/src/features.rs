@@ -14,12 +14,12 @@ pub const PACKAGE: &str = "workspace-features";
 
 /// Fails if a dependency of [`PACKAGE`] has more features in a build of all tests.
 pub fn check() -> Result<()> {
-    let alone = resolve(&["-p", PACKAGE])?;
-    let unified = resolve(&["--features=xtask/run"])?;
+    let own_features = resolved_features(&["-p", PACKAGE])?;
+    let unified_features = resolved_features(&["--features=xtask/run"])?;
     let mut differences = Vec::new();
-    for (package, features) in alone.difference(&unified) {
-        for (_, wanted) in unified.iter().filter(|(other, _)| other == package) {
-            differences.push(format!("{package} has [{features}] instead of [{wanted}]"));
+    for (package, features) in own_features.difference(&unified_features) {
+        for (_, wanted_features) in unified_features.iter().filter(|(other, _)| other == package) {
+            differences.push(format!("{package} has [{features}] instead of [{wanted_features}]"));
         }
     }
     ensure!(
@@ -31,7 +31,7 @@ pub fn check() -> Result<()> {
 }
 
 /// Returns each package in the dependency graph of `selection`, with its enabled features.
-fn resolve(selection: &[&str]) -> Result<BTreeSet<(String, String)>> {
+fn resolved_features(selection: &[&str]) -> Result<BTreeSet<(String, String)>> {
     let mut command = paths::cargo(&["tree", "--locked", "--color=never", "--prefix=none", "--format={p}|{f}"]);
     let tree = String::from_utf8(paths::output(command.args(selection))?)?;
     let packages = tree.lines().filter_map(|line| line.trim_end_matches(" (*)").split_once('|'));

@@ -1,7 +1,8 @@
 //! The tiers of tests.
 //!
-//! `./test` runs the steps in [`QUICK`]. `./test all` runs every test, and `./test long` repeats the long sweeps with all
-//! their seeds. Each step is a process, so that it has its own log and CPU time. If a step fails, the others still run.
+//! `./test` runs the steps in [`QUICK_STEPS`]. `./test all` runs every test, and `./test long` repeats the long sweeps
+//! with all their seeds. Each step is a process, so that it has its own log and CPU time. If a step fails, the others
+//! still run.
 
 mod long;
 mod native;
@@ -34,7 +35,7 @@ enum Lane {
     Background,
 }
 
-/// One thing that is checked: its name, what it shows, and how.
+/// One check of the test suite. `description` states what holds if it passes.
 struct Step {
     name: &'static str,
     lane: Lane,
@@ -50,26 +51,28 @@ const STEPS: &[Step] = &[
     step("architecture", Lane::Native, "the dependency rules are met", architecture::check),
     step("features", Lane::Native, "native builds share one feature set", features::check),
     step("licences", Lane::Native, "every dependency's licence is allowed", licences::check),
-    step("format", Lane::Wasm, "the code is formatted", format),
-    step("quick", Lane::Native, "native tests pass with short sweeps", native::quick_tier),
+    step("format", Lane::Wasm, "the code is formatted", check_format),
+    step("quick", Lane::Native, "native tests pass with short sweeps", native::run_quick_tier),
     step("build", Lane::Native, "the native tests build", native::build_full_tier),
-    step("doctests", Lane::Native, "the examples in the API documentation work", native::doctests),
+    step("doctests", Lane::Native, "the examples in the API documentation work", native::run_doctests),
     step("clippy", Lane::Native, "clippy passes for the native target", clippy),
-    step("docs", Lane::Native, "the documentation builds without warnings", docs),
-    step("page", Lane::Wasm, "the page builds within its size budget", page_in_budget),
+    step("docs", Lane::Native, "the documentation builds without warnings", check_docs),
+    step("page", Lane::Wasm, "the page builds within its size budget", check_page_size),
     step("package", Lane::Wasm, "the npm package builds and works in Node", package::test),
-    step("js", Lane::Wasm, "the JavaScript passes Biome and tsc", javascript),
-    step("wasm-node", Lane::Background, "the wasm tests pass in Node", wasm_in_node),
-    step("simulation", Lane::Background, "the native tests in virtual time pass", || native::group(Group::Simulated)),
-    step("long", Lane::Background, "the long sweeps pass with all seeds", native::long_sweeps),
+    step("js", Lane::Wasm, "the JavaScript passes Biome and tsc", check_javascript),
+    step("wasm-node", Lane::Background, "the wasm tests pass in Node", test_wasm_in_node),
+    step("simulation", Lane::Background, "the native tests in virtual time pass", || {
+        native::run_group(Group::Simulated)
+    }),
+    step("long", Lane::Background, "the long sweeps pass with all seeds", native::run_long_sweeps),
     step("clippy-wasm", Lane::Background, "clippy passes for wasm", clippy_wasm),
-    step("nodes", Lane::RealTime, "nodes, relays and the command line work", || native::group(Group::RealTime)),
-    step("browser", Lane::RealTime, "the main page works in Chromium", page_works),
+    step("nodes", Lane::RealTime, "nodes, relays and the command line work", || native::run_group(Group::RealTime)),
+    step("browser", Lane::RealTime, "the main page works in Chromium", test_page),
     step("element", Lane::RealTime, "figures, log analysis and the map work in Chromium", element::test),
-    step("tabs", Lane::RealTime, "browser tabs work as nodes in Chromium and Firefox", tabs_work),
-    step("site", Lane::RealTime, "the documentation site and its examples work", site_works),
-    step("run", Lane::RealTime, "./run switches servers, resumes and reports failures", run_works),
-    step("wasm-browser", Lane::RealTime, "the wasm tests pass in headless Chromium", wasm_in_browser),
+    step("tabs", Lane::RealTime, "browser tabs work as nodes in Chromium and Firefox", test_tabs),
+    step("site", Lane::RealTime, "the documentation site and its examples work", test_site),
+    step("run", Lane::RealTime, "./run switches servers, resumes and reports failures", test_run_script),
+    step("wasm-browser", Lane::RealTime, "the wasm tests pass in headless Chromium", test_wasm_in_browser),
     step("template", Lane::RealTime, "a copy of the template crate passes, and finds planted bugs", || {
         template::test(Targets::Wasm)
     }),
@@ -77,10 +80,10 @@ const STEPS: &[Step] = &[
 ];
 
 /// The steps of the quick tier.
-const QUICK: [&str; 3] = ["architecture", "format", "quick"];
+const QUICK_STEPS: [&str; 3] = ["architecture", "format", "quick"];
 
 /// The steps that `all` omits, because other steps run the same tests.
-const REPEATED: [&str; 3] = ["quick", "long", "template-all"];
+const REDUNDANT_STEPS: [&str; 3] = ["quick", "long", "template-all"];
 
 /// The lints that `all` omits, because each checks the whole workspace again. The workflow runs them in a parallel job.
 const SEPARATE_LINTS: [&str; 2] = ["clippy", "docs"];
@@ -90,8 +93,8 @@ const SEPARATE_LINTS: [&str; 2] = ["clippy", "docs"];
 /// `[all] -p CRATE [FILTER]` tests one crate instead.
 pub fn run(arguments: &[String]) -> Result<ExitCode> {
     match arguments {
-        [flag, rest @ ..] if flag == "-p" => native::one_crate(Tier::Quick, rest)?,
-        [all, flag, rest @ ..] if all == "all" && flag == "-p" => native::one_crate(Tier::Full, rest)?,
+        [flag, rest @ ..] if flag == "-p" => native::test_one_crate(Tier::Quick, rest)?,
+        [all, flag, rest @ ..] if all == "all" && flag == "-p" => native::test_one_crate(Tier::Full, rest)?,
         names => return run_steps(names),
     }
     Ok(ExitCode::SUCCESS)
@@ -99,21 +102,25 @@ pub fn run(arguments: &[String]) -> Result<ExitCode> {
 
 fn run_steps(names: &[String]) -> Result<ExitCode> {
     for name in names.iter().filter(|name| *name != "all") {
-        find(name)?;
+        find_step(name)?;
     }
-    let is_in_all = |step: &Step| !REPEATED.contains(&step.name) && !SEPARATE_LINTS.contains(&step.name);
+    let is_in_all = |step: &Step| !REDUNDANT_STEPS.contains(&step.name) && !SEPARATE_LINTS.contains(&step.name);
     let is_chosen = |step: &Step| match names {
-        [] => QUICK.contains(&step.name),
+        [] => QUICK_STEPS.contains(&step.name),
         _ => names.iter().any(|name| name == step.name || (name == "all" && is_in_all(step))),
     };
     let program = env::current_exe()?;
-    let logs = paths::target().join("test-logs");
-    fs::create_dir_all(&logs)?;
+    let log_dir = paths::target().join("test-logs");
+    fs::create_dir_all(&log_dir)?;
     let run_lane = |lane| -> Result<Vec<StepResult>> {
         let mut results = Vec::new();
         for step in STEPS.iter().filter(|step| step.lane == lane && is_chosen(step)) {
             println!("\n== {}: {}", step.name, step.description);
-            results.push(report::record(step.name, Command::new(&program).args(["step", step.name]), &logs)?);
+            results.push(report::run_and_record(
+                step.name,
+                Command::new(&program).args(["step", step.name]),
+                &log_dir,
+            )?);
         }
         Ok(results)
     };
@@ -130,12 +137,12 @@ fn run_steps(names: &[String]) -> Result<ExitCode> {
     })?;
     println!("{}", report::summary(&results, start.elapsed()));
     if names.is_empty() {
-        let others: Vec<_> = STEPS
+        let skipped_steps: Vec<_> = STEPS
             .iter()
-            .filter(|step| !is_chosen(step) && !REPEATED.contains(&step.name))
+            .filter(|step| !is_chosen(step) && !REDUNDANT_STEPS.contains(&step.name))
             .map(|step| step.name)
             .collect();
-        println!("\nThis was the quick tier. Skipped steps: {}.", others.join(", "));
+        println!("\nThis was the quick tier. Skipped steps: {}.", skipped_steps.join(", "));
         println!("`./test all` runs all but {}, and `./test STEP` runs one.", SEPARATE_LINTS.join(" and "));
         println!("\n{}", report::test_totals(&results));
     } else if names == ["all"] {
@@ -148,7 +155,7 @@ fn run_steps(names: &[String]) -> Result<ExitCode> {
 
 /// Runs one step in this process.
 pub fn run_step(name: &str) -> Result<()> {
-    let step = find(name)?;
+    let step = find_step(name)?;
     if step.lane == Lane::Background {
         lower_priority()?;
     }
@@ -180,21 +187,21 @@ fn lower_priority() -> Result<()> {
     Ok(())
 }
 
-fn find(name: &str) -> Result<&'static Step> {
+fn find_step(name: &str) -> Result<&'static Step> {
     STEPS.iter().find(|step| step.name == name).with_context(|| {
         let step_names: Vec<_> = STEPS.iter().map(|step| step.name).collect();
         format!("unknown step `{name}`; use `-p CRATE`, `all`, or any of {}", step_names.join(", "))
     })
 }
 
-fn format() -> Result<()> {
+fn check_format() -> Result<()> {
     paths::run(&mut paths::cargo(&["fmt", "--all", "--check"]))?;
     paths::run(&mut paths::cargo(&["fmt", "--manifest-path=template/Cargo.toml", "--check"]))
 }
 
 /// Checks the format and lints of all JavaScript (`biome.json`), and the shipped scripts' types (`web/tsconfig.json`).
-fn javascript() -> Result<()> {
-    tools::npm()?;
+fn check_javascript() -> Result<()> {
+    tools::install_npm_packages()?;
     declarations::update()?;
     let run = |tool: &str, arguments: &[&str]| {
         let program = paths::root().join("xtask/node_modules/.bin").join(tool);
@@ -208,12 +215,12 @@ fn javascript() -> Result<()> {
 /// The packages that clippy and rustdoc check. The wasm tools would add about 200 crates for one short file.
 ///
 /// With the profile of the tests, they reuse its procedural macros and C libraries.
-const LINTED: [&str; 4] =
+const LINT_ARGUMENTS: [&str; 4] =
     ["--workspace", "--exclude=wasm-tools", "--features=xtask/bindgen,xtask/run", "--profile=sweep"];
 
 fn clippy() -> Result<()> {
     let mut command = paths::cargo(&["clippy", "--locked", "--all-targets"]);
-    paths::run(command.args(LINTED).args(["--", "-D", "warnings"]))
+    paths::run(command.args(LINT_ARGUMENTS).args(["--", "-D", "warnings"]))
 }
 
 fn clippy_wasm() -> Result<()> {
@@ -233,17 +240,17 @@ fn clippy_wasm() -> Result<()> {
     paths::run(&mut command)
 }
 
-fn docs() -> Result<()> {
-    paths::run(paths::cargo(&["doc", "--locked", "--no-deps"]).args(LINTED).env("RUSTDOCFLAGS", "-D warnings"))
+fn check_docs() -> Result<()> {
+    paths::run(paths::cargo(&["doc", "--locked", "--no-deps"]).args(LINT_ARGUMENTS).env("RUSTDOCFLAGS", "-D warnings"))
 }
 
-fn page_in_budget() -> Result<()> {
+fn check_page_size() -> Result<()> {
     page::build(page::Build::Release)?;
     size::test()
 }
 
 /// Runs `tests/page`. If the environment names a page or an executable, that one is not built.
-fn page_works() -> Result<()> {
+fn test_page() -> Result<()> {
     let mut command = tools::playwright("page")?;
     if env::var_os("QUORUMSCOPE_BIN").is_none() {
         Tier::Full.build_binaries()?;
@@ -256,20 +263,20 @@ fn page_works() -> Result<()> {
 }
 
 /// `tests/tabs` drives real browsers against the program and the page.
-fn tabs_work() -> Result<()> {
-    build_missing()?;
-    tools::npm_in("tests/tabs")?;
+fn test_tabs() -> Result<()> {
+    build_missing_artifacts()?;
+    tools::install_npm_packages_in("tests/tabs")?;
     let mut command = tools::playwright("tabs")?;
     paths::run(command.env("QUORUMSCOPE_BIN", Tier::Full.binary()))
 }
 
-fn site_works() -> Result<()> {
-    build_missing()?;
+fn test_site() -> Result<()> {
+    build_missing_artifacts()?;
     site::test(&Tier::Full.binary())
 }
 
 /// Builds the executables, the page and the package for a step that runs alone.
-fn build_missing() -> Result<()> {
+fn build_missing_artifacts() -> Result<()> {
     Tier::Full.build_binaries()?;
     build_missing_page()?;
     build_missing_package()
@@ -280,7 +287,7 @@ fn build_missing_page() -> Result<()> {
     if !paths::dist().join("analysis.html").exists() {
         page::build(page::Build::Release)?;
     }
-    tools::npm()
+    tools::install_npm_packages()
 }
 
 fn build_missing_package() -> Result<()> {
@@ -292,23 +299,23 @@ fn build_missing_package() -> Result<()> {
 }
 
 /// Tests `./run` with the modules and the executable that the other steps have built. It rewrites `dist/`.
-fn run_works() -> Result<()> {
-    build_missing()?;
+fn test_run_script() -> Result<()> {
+    build_missing_artifacts()?;
     let mut command = tools::playwright("run")?;
     command.env("XTASK", env::current_exe()?).env("QUORUMSCOPE_BIN", Tier::Full.binary());
     paths::run(command.env("QUORUMSCOPE_MODULES", paths::target().join("wasm32-unknown-unknown/wasm-page")))
 }
 
-fn wasm_in_node() -> Result<()> {
-    wasm_pack("node", "wasm-pack test --node wasm --profile dev")
+fn test_wasm_in_node() -> Result<()> {
+    run_wasm_pack("node", "wasm-pack test --node wasm --profile dev")
 }
 
-fn wasm_in_browser() -> Result<()> {
-    wasm_pack("chromedriver", "wasm-pack test --headless --chrome wasm --profile dev")
+fn test_wasm_in_browser() -> Result<()> {
+    run_wasm_pack("chromedriver", "wasm-pack test --headless --chrome wasm --profile dev")
 }
 
 /// Runs a `wasm-pack test` command of the README, without downloading any tool.
-fn wasm_pack(required_program: &str, command_line: &str) -> Result<()> {
+fn run_wasm_pack(required_program: &str, command_line: &str) -> Result<()> {
     tools::require(required_program)?;
     let mut command = Command::new("wasm-pack");
     command.envs(tools::wasm_pack_environment()?).current_dir(paths::root());

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use spdx::{Expression, ParseMode};
 
 /// Permissive licences, which require at most that their text is included.
-const ALLOWED: [&str; 12] = [
+const ALLOWED_LICENCES: [&str; 12] = [
     "0BSD",
     "Apache-2.0",
     "BSD-2-Clause",
@@ -32,17 +32,21 @@ const EXCEPTIONS: [(&str, &str); 2] = [
 
 /// Reports every package with a disallowed licence.
 pub fn check() -> Result<()> {
-    let host = String::from_utf8(paths::output(std::process::Command::new("rustc").arg("-vV"))?)?;
-    let host =
-        host.lines().find_map(|line| line.strip_prefix("host: ")).context("the output of `rustc -vV` has no host")?;
+    let rustc_version = String::from_utf8(paths::output(std::process::Command::new("rustc").arg("-vV"))?)?;
+    let host = rustc_version
+        .lines()
+        .find_map(|line| line.strip_prefix("host: "))
+        .context("the output of `rustc -vV` has no host")?;
     let arguments = ["metadata", "--locked", "--all-features", "--format-version", "1", "--filter-platform"];
     let mut command = paths::cargo(&arguments);
     command.args([host, "--filter-platform", "wasm32-unknown-unknown"]);
     let metadata: Value = serde_json::from_slice(&paths::output(&mut command)?)?;
+
     let mut packages = metadata["packages"].as_array().context("cargo metadata lists no packages")?.clone();
     let npm_lock = std::fs::read(paths::root().join("xtask/package-lock.json"))?;
     packages.extend(bundled_packages(&serde_json::from_slice(&npm_lock)?)?);
-    let rejected: Vec<String> = packages.iter().filter_map(violation).collect();
+
+    let rejected: Vec<String> = packages.iter().filter_map(licence_violation).collect();
     if !rejected.is_empty() {
         bail!("{}", rejected.join("\n"));
     }
@@ -57,11 +61,11 @@ fn bundled_packages(lock: &Value) -> Result<Vec<Value>> {
     Ok(shipped.map(|(path, package)| json!({ "name": path, "license": package["license"] })).collect())
 }
 
-fn violation(package: &Value) -> Option<String> {
+fn licence_violation(package: &Value) -> Option<String> {
     let name = package["name"].as_str().unwrap_or("a package without a name");
     let licence = package["license"].as_str().unwrap_or("no licence");
     let is_allowed = Expression::parse_mode(licence, ParseMode::LAX).is_ok_and(|expression| {
-        expression.evaluate(|part| ALLOWED.iter().any(|id| part.license.id() == spdx::license_id(id)))
+        expression.evaluate(|part| ALLOWED_LICENCES.iter().any(|id| part.license.id() == spdx::license_id(id)))
     });
     let is_exception = EXCEPTIONS.iter().any(|(exception, _)| *exception == name);
     if is_allowed || is_exception {
@@ -76,11 +80,11 @@ mod tests {
 
     #[test]
     fn licence_check_evaluates_spdx_expressions() {
-        let rejected = |licence: &str| violation(&json!({ "name": "a", "license": licence })).is_some();
-        assert!(!rejected("MIT/Apache-2.0"));
-        assert!(!rejected("GPL-3.0-only OR MIT"));
-        assert!(rejected("MIT AND GPL-3.0-only"));
-        assert!(rejected("words that are no licence"));
+        let is_rejected = |licence: &str| licence_violation(&json!({ "name": "a", "license": licence })).is_some();
+        assert!(!is_rejected("MIT/Apache-2.0"));
+        assert!(!is_rejected("GPL-3.0-only OR MIT"));
+        assert!(is_rejected("MIT AND GPL-3.0-only"));
+        assert!(is_rejected("words that are no licence"));
     }
 
     #[test]
@@ -88,7 +92,7 @@ mod tests {
         let tool = json!({ "dev": true, "license": "MPL-2.0" });
         let shipped = json!({ "license": "GPL-3.0-only" });
         let packages = bundled_packages(&json!({ "packages": { "": {}, "tool": tool, "shipped": shipped } })).unwrap();
-        let rejected: Vec<String> = packages.iter().filter_map(violation).collect();
+        let rejected: Vec<String> = packages.iter().filter_map(licence_violation).collect();
         assert!(matches!(&rejected[..], [only] if only.starts_with("shipped: ")), "{rejected:?}");
     }
 }

@@ -5,17 +5,18 @@ use anyhow::Result;
 use std::process::Command;
 
 /// Builds the page and the server of this tree and of `commit`, and visits each `rounds` times.
-pub fn against(commit: &str, rounds: u32) -> Result<()> {
-    let (_, older) = events::check_out(commit)?;
-    let server = ["build", "--locked", "-p", "quorumscope"];
-    for arguments in [&["xtask", "page"][..], &server] {
-        paths::run(paths::cargo(arguments).current_dir(&older).env_remove("CARGO_TARGET_DIR"))?;
+pub fn compare_with_commit(commit: &str, rounds: u32) -> Result<()> {
+    let (_, old_tree) = events::check_out(commit)?;
+    let build_server = ["build", "--locked", "-p", "quorumscope"];
+    for arguments in [&["xtask", "page"][..], &build_server] {
+        paths::run(paths::cargo(arguments).current_dir(&old_tree).env_remove("CARGO_TARGET_DIR"))?;
     }
     page::build(page::Build::Release)?;
-    paths::run(&mut paths::cargo(&server))?;
+    paths::run(&mut paths::cargo(&build_server))?;
+
     let mut command = Command::new("node");
     command.arg(paths::root().join("tests/bench/node/load.mjs")).arg(rounds.to_string());
-    for (target, dist) in [(older.join("target"), older.join("dist")), (paths::target(), paths::dist())] {
+    for (target, dist) in [(old_tree.join("target"), old_tree.join("dist")), (paths::target(), paths::dist())] {
         command.arg(target.join("debug/quorumscope")).arg(dist);
     }
     paths::run(&mut command)

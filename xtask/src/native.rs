@@ -44,32 +44,32 @@ impl Faults {
 }
 
 /// Runs a benchmark program of `tests/bench/`.
-pub fn bench(program: &str, arguments: &[OsString]) -> Result<()> {
+pub fn run_bench(program: &str, arguments: &[OsString]) -> Result<()> {
     let mut command = paths::cargo(&["run", "--locked", "--release", "-p", "quorumscope-bench", "--bin", program]);
     if program == "bench-node" {
         command.arg("--features=client");
     }
     command.args(["--no-default-features", "--"]).env("CARGO_TARGET_DIR", paths::target());
-    run(command, arguments, release_binary)
+    run_with_binary(command, arguments, release_binary)
 }
 
 /// Runs the chaos test. Its load is light, so the clients are built without optimisation.
-pub fn chaos(arguments: &[OsString]) -> Result<()> {
-    run(paths::cargo(&["run", "--locked", "--example", "chaos", "--"]), arguments, sweep_binary)
+pub fn run_chaos(arguments: &[OsString]) -> Result<()> {
+    run_with_binary(paths::cargo(&["run", "--locked", "--example", "chaos", "--"]), arguments, sweep_binary)
 }
 
 /// Runs a script of `tests/bench/`.
-pub fn script(path: &str, arguments: &[OsString], build: fn() -> Result<PathBuf>) -> Result<()> {
+pub fn run_script(path: &str, arguments: &[OsString], build_binary: fn() -> Result<PathBuf>) -> Result<()> {
     let mut node = Command::new("node");
     node.arg(paths::root().join("tests/bench").join(path));
-    run(node, arguments, build)
+    run_with_binary(node, arguments, build_binary)
 }
 
-fn run(mut program: Command, arguments: &[OsString], build: fn() -> Result<PathBuf>) -> Result<()> {
+fn run_with_binary(mut program: Command, arguments: &[OsString], build_binary: fn() -> Result<PathBuf>) -> Result<()> {
     program.args(arguments);
     let has_option = |option| arguments.iter().any(|argument| argument.to_string_lossy().starts_with(option));
     if !has_option("--binary") && !has_option("--help") {
-        program.arg("--binary").arg(build()?);
+        program.arg("--binary").arg(build_binary()?);
     }
     paths::run(&mut program)
 }

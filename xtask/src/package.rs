@@ -23,10 +23,11 @@ pub fn sources() -> PathBuf {
 /// Compiles the package's wasm module and returns its path.
 pub fn compile() -> Result<PathBuf> {
     let profile = "wasm-release";
-    let wasm = "wasm32-unknown-unknown";
-    let arguments = ["build", "--locked", "-p", "quorumscope-wasm", "--lib", "--target", wasm, "--profile", profile];
+    let wasm_target = "wasm32-unknown-unknown";
+    let arguments =
+        ["build", "--locked", "-p", "quorumscope-wasm", "--lib", "--target", wasm_target, "--profile", profile];
     paths::run(&mut paths::cargo(&arguments))?;
-    Ok(paths::target().join(wasm).join(profile).join("quorumscope_wasm.wasm"))
+    Ok(paths::target().join(wasm_target).join(profile).join("quorumscope_wasm.wasm"))
 }
 
 /// Builds the package.
@@ -36,7 +37,7 @@ pub fn build() -> Result<()> {
     let module = compile()?;
 
     let dir = output_dir();
-    paths::empty(&dir)?;
+    paths::create_empty_dir(&dir)?;
     let bindgen = Bindgen { typescript: true, omit_default_module_path: true, ..Bindgen::default() };
     bindgen.generate(&module, "quorumscope", &dir)?;
     page::bind_tabs(&modules, page::Build::Release, &dir)?;
@@ -48,7 +49,7 @@ pub fn build() -> Result<()> {
 }
 
 /// Builds the package and runs the named rows of `docs/reference/embed-matrix.md`, or all.
-pub fn matrix(names: &[String]) -> Result<()> {
+pub fn test_embed_matrix(names: &[String]) -> Result<()> {
     build()?;
     paths::run(Command::new("node").arg(sources().join("matrix/run.mjs")).args(names))
 }
@@ -56,10 +57,10 @@ pub fn matrix(names: &[String]) -> Result<()> {
 /// Builds the package and runs its tests in Node, importing it by name as a user would.
 pub fn test() -> Result<()> {
     build()?;
-    let user = paths::root().join("target/package-user");
-    let installed = user.join("node_modules/quorumscope");
-    paths::empty(&user)?;
+    let consumer_dir = paths::root().join("target/package-user");
+    let installed = consumer_dir.join("node_modules/quorumscope");
+    paths::create_empty_dir(&consumer_dir)?;
     paths::copy_files(&output_dir(), &installed, |_| true)?;
-    paths::copy_files(&sources().join("test"), &user, |_| true)?;
-    paths::run(Command::new("node").arg("--test").current_dir(&user))
+    paths::copy_files(&sources().join("test"), &consumer_dir, |_| true)?;
+    paths::run(Command::new("node").arg("--test").current_dir(&consumer_dir))
 }

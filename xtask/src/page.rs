@@ -154,7 +154,7 @@ fn stage_laboratory(modules: &Path, build: Build, out: &Path) -> Result<PathBuf>
     let web = paths::root().join("web");
     // A rename cannot cross file systems, and `CARGO_TARGET_DIR` may be on a different one than `dist/`.
     let staging = if out == paths::dist() { paths::root().join("target/page.new") } else { out.with_extension("new") };
-    paths::empty(&staging)?;
+    paths::create_empty_dir(&staging)?;
     copy_static(&staging, |file| !is_page(file))?;
     let mut index = fs::read_to_string(web.join("index.html"))?;
     for picture in ["wide.svg", "phone.svg"] {
@@ -169,7 +169,7 @@ fn stage_laboratory(modules: &Path, build: Build, out: &Path) -> Result<PathBuf>
 }
 
 fn bundle_editor(out: &Path) -> Result<()> {
-    tools::npm()?;
+    tools::install_npm_packages()?;
     paths::run(Command::new("node").arg(paths::root().join("web/editor/build.mjs")).arg(out.join(EDITOR)))
 }
 
@@ -187,7 +187,7 @@ fn copy_static(to: &Path, is_wanted: fn(&Path) -> bool) -> Result<()> {
 /// Whether Node 20 or newer and npm are installed.
 pub fn has_node() -> bool {
     let check = "process.exit(parseInt(process.versions.node) >= 20 ? 0 : 1)";
-    tools::has("npm") && paths::output(Command::new("node").args(["--eval", check])).is_ok()
+    tools::is_in_path("npm") && paths::output(Command::new("node").args(["--eval", check])).is_ok()
 }
 
 /// Runs wasm-bindgen on `module` and writes the output into `dir`.
@@ -207,7 +207,7 @@ pub fn bind_tabs(modules: &Path, build: Build, out: &Path) -> Result<()> {
 
 fn replace(out: &Path, staging: &Path) -> Result<()> {
     let old = staging.with_extension("old");
-    paths::empty(&old)?;
+    paths::create_empty_dir(&old)?;
     if out.exists() {
         fs::rename(out, old.join("page"))?;
     }
@@ -218,6 +218,6 @@ fn replace(out: &Path, staging: &Path) -> Result<()> {
 /// Runs `page` in parallel with a build of the `quorumscope` binary, since an optimised wasm build uses only one core.
 pub fn with_server(page: impl FnOnce() -> Result<()> + Send) -> Result<()> {
     let server = || paths::run(&mut paths::cargo(&["build", "--locked", "--quiet", "--bin", "quorumscope"]));
-    let (page, server) = paths::join(page, server);
+    let (page, server) = paths::run_in_parallel(page, server);
     page.and(server)
 }

@@ -50,7 +50,7 @@ pub fn dist() -> PathBuf {
 }
 
 /// Creates a directory, deleting any existing contents.
-pub fn empty(dir: &Path) -> Result<()> {
+pub fn create_empty_dir(dir: &Path) -> Result<()> {
     if dir.exists() {
         fs::remove_dir_all(dir)?;
     }
@@ -101,7 +101,7 @@ pub fn lock(name: &str) -> Result<fs::File> {
 }
 
 /// Runs two closures in parallel and returns both results.
-pub fn join<T: Send>(first: impl FnOnce() -> T + Send, second: impl FnOnce() -> T) -> (T, T) {
+pub fn run_in_parallel<T: Send>(first: impl FnOnce() -> T + Send, second: impl FnOnce() -> T) -> (T, T) {
     std::thread::scope(|scope| {
         let first = scope.spawn(first);
         let second = second();

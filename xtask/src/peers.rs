@@ -16,84 +16,85 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 /// The maximum allowed ratio of wasm time to native time per commit, for our implementation.
-const RATIO_MAX: f64 = 1.3;
+const MAX_TIME_RATIO: f64 = 1.3;
 
 /// The implementations that are measured in wasm. The others need an operating system or threads.
-const IN_WASM: [&str; 5] = ["quorumscope", "raft 0.7", "raft-io 1.0", "omnipaxos 0.2", "sailing 0.0"];
+const WASM_CONTENDERS: [&str; 5] = ["quorumscope", "raft 0.7", "raft-io 1.0", "omnipaxos 0.2", "sailing 0.0"];
 
 const NODES: &str = "3";
 const PAYLOAD_BYTES: &str = "16";
 const BATCHES: [&str; 3] = ["1", "64", "512"];
 /// The number of commands committed before timing starts. Wasm engines use tiered compilation, so earlier samples would
 /// measure the compiler.
-const WARM_UP: &str = "1500000";
+const WARM_UP_COMMANDS: &str = "1500000";
 const COMMANDS: &str = "1000000";
 const COMPACT_EVERY: &str = "8192";
 
 /// The build profile of all native measurements.
-const NATIVE: &str = "native-bench";
-const WASM: &str = "wasm32-unknown-unknown";
+const NATIVE_PROFILE: &str = "native-bench";
+const WASM_TARGET: &str = "wasm32-unknown-unknown";
 
 /// Runs the benchmark program with these arguments. Without any, it measures every implementation in every setup.
-pub fn native(arguments: &[OsString]) -> Result<()> {
+pub fn bench_native(arguments: &[OsString]) -> Result<()> {
     let program = build_program()?;
-    let all = ["peers", "--nodes", "3,5", "--payload-bytes", "16,256"].map(OsString::from);
-    paths::run(Command::new(program).args(if arguments.is_empty() { &all } else { arguments }))
+    let default_arguments = ["peers", "--nodes", "3,5", "--payload-bytes", "16,256"].map(OsString::from);
+    paths::run(Command::new(program).args(if arguments.is_empty() { &default_arguments } else { arguments }))
 }
 
 /// Measures `rounds` times natively and in Node, and prints the medians.
-pub fn wasm(rounds: u32) -> Result<()> {
+pub fn bench_wasm(rounds: u32) -> Result<()> {
     let program = build_program()?;
     let script = build_module()?;
     println!("{:<14} {:>5} {:>12} {:>12} {:>8}", "", "batch", "native, M/s", "wasm, M/s", "time");
     let mut worst_ratio = 0.0_f64;
-    for name in IN_WASM {
+    for name in WASM_CONTENDERS {
         for batch in BATCHES {
-            let mut native = Vec::new();
-            let mut wasm = Vec::new();
+            let mut native_speeds = Vec::new();
+            let mut wasm_speeds = Vec::new();
             for _ in 0..rounds {
-                native.push(speed(native_sample(&program, name, batch))?);
-                wasm.push(speed(wasm_sample(&script, name, batch))?);
+                native_speeds.push(commits_per_second(native_sample_command(&program, name, batch))?);
+                wasm_speeds.push(commits_per_second(wasm_sample_command(&script, name, batch))?);
             }
-            let native = median(&mut native);
-            let wasm = median(&mut wasm);
-            let ratio = native / wasm;
-            println!("{name:<14} {batch:>5} {:>12.3} {:>12.3} {ratio:>7.2}x", native / 1e6, wasm / 1e6);
-            if name == IN_WASM[0] {
+
+            let native_speed = median(&mut native_speeds);
+            let wasm_speed = median(&mut wasm_speeds);
+            let ratio = native_speed / wasm_speed;
+            println!("{name:<14} {batch:>5} {:>12.3} {:>12.3} {ratio:>7.2}x", native_speed / 1e6, wasm_speed / 1e6);
+            if name == WASM_CONTENDERS[0] {
                 worst_ratio = worst_ratio.max(ratio);
             }
         }
     }
-    if worst_ratio > RATIO_MAX {
-        bail!("wasm takes {worst_ratio:.2} times as long as native; the limit is {RATIO_MAX}");
+    if worst_ratio > MAX_TIME_RATIO {
+        bail!("wasm takes {worst_ratio:.2} times as long as native; the limit is {MAX_TIME_RATIO}");
     }
     Ok(())
 }
 
-fn native_sample(program: &Path, name: &str, batch: &str) -> Command {
+fn native_sample_command(program: &Path, name: &str, batch: &str) -> Command {
     let mut command = Command::new(program);
     command.args(["native", name, "--nodes", NODES, "--payload-bytes", PAYLOAD_BYTES, "--batch", batch]);
-    command.args(["--warm-up", WARM_UP, "--commands", COMMANDS]);
+    command.args(["--warm-up", WARM_UP_COMMANDS, "--commands", COMMANDS]);
     command
 }
 
-fn wasm_sample(script: &Path, name: &str, batch: &str) -> Command {
+fn wasm_sample_command(script: &Path, name: &str, batch: &str) -> Command {
     let mut command = Command::new("node");
-    command.arg(script).args([name, NODES, PAYLOAD_BYTES, batch, WARM_UP, COMMANDS, COMPACT_EVERY]);
+    command.arg(script).args([name, NODES, PAYLOAD_BYTES, batch, WARM_UP_COMMANDS, COMMANDS, COMPACT_EVERY]);
     command
 }
 
-fn speed(mut command: Command) -> Result<f64> {
+fn commits_per_second(mut command: Command) -> Result<f64> {
     let result: Value = serde_json::from_slice(&paths::output(&mut command)?)?;
     result["commits_per_second"].as_f64().context("the benchmark output has no commits_per_second")
 }
 
 fn build_program() -> Result<PathBuf> {
-    paths::run(&mut with_protoc(&[
+    paths::run(&mut cargo_with_protoc(&[
         "build",
         "--locked",
         "--profile",
-        NATIVE,
+        NATIVE_PROFILE,
         "-p",
         "quorumscope-bench",
         "--bin",
@@ -102,7 +103,7 @@ fn build_program() -> Result<PathBuf> {
         "--features",
         "sailing",
     ])?)?;
-    Ok(paths::target().join(NATIVE).join("quorumscope-bench").with_extension(env::consts::EXE_EXTENSION))
+    Ok(paths::target().join(NATIVE_PROFILE).join("quorumscope-bench").with_extension(env::consts::EXE_EXTENSION))
 }
 
 /// Builds the wasm module and copies its runner script next to it. Returns the script's path.
@@ -110,9 +111,9 @@ fn build_module() -> Result<PathBuf> {
     let profile = "wasm-bench";
     let arguments =
         ["build", "--locked", "-p", "quorumscope-bench", "--lib", "--no-default-features", "--features", "sailing"];
-    let mut command = with_protoc(&arguments)?;
-    paths::run(command.args(["--target", WASM, "--profile", profile]))?;
-    let module = paths::target().join(WASM).join(profile).join("quorumscope_bench.wasm");
+    let mut command = cargo_with_protoc(&arguments)?;
+    paths::run(command.args(["--target", WASM_TARGET, "--profile", profile]))?;
+    let module = paths::target().join(WASM_TARGET).join(profile).join("quorumscope_bench.wasm");
     let dir = paths::root().join("target/bench-peers");
     fs::create_dir_all(&dir)?;
     let bindgen = Bindgen { nodejs: true, ..Bindgen::default() };
@@ -124,9 +125,9 @@ fn build_module() -> Result<PathBuf> {
 }
 
 /// Returns a cargo command that can find `protoc`: from `PROTOC`, from `PATH`, or else bundled with a dependency.
-fn with_protoc(arguments: &[&str]) -> Result<Command> {
+fn cargo_with_protoc(arguments: &[&str]) -> Result<Command> {
     let mut command = paths::cargo(arguments);
-    if env::var_os("PROTOC").is_none() && !tools::has("protoc") {
+    if env::var_os("PROTOC").is_none() && !tools::is_in_path("protoc") {
         command.env("PROTOC", bundled_protoc()?);
     }
     Ok(command)

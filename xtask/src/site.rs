@@ -16,11 +16,11 @@ pub fn build_with_binary(out: &Path) -> Result<()> {
 
 fn build_into(out: &Path, binary: &Path) -> Result<()> {
     ensure!(page::has_node(), "the documentation site needs Node 20 or newer with npm");
-    tools::npm_in("docs/site")?;
+    tools::install_npm_packages_in("docs/site")?;
     // `docs/site/handlers.js` reads this directory.
-    let code = paths::root().join("target/handlers");
-    handlers::extract(&code)?;
-    handlers::highlight(&code)?;
+    let handlers_dir = paths::root().join("target/handlers");
+    handlers::extract(&handlers_dir)?;
+    handlers::highlight(&handlers_dir)?;
     let mut command = Command::new("node");
     command.current_dir(paths::root()).env("QUORUMSCOPE_BIN", binary);
     paths::run(command.arg("docs/site/build.js").arg(out))

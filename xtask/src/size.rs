@@ -10,51 +10,52 @@ use std::path::Path;
 use std::process::Command;
 
 /// A predicate that selects the files of one download by their path in `dist/`.
-type Files = fn(&str) -> bool;
+type FileFilter = fn(&str) -> bool;
 
 /// The size budget of each download, in brotli-compressed bytes.
-const BUDGETS: [(&str, u64, Files); 12] = [
-    ("the page", 1_310_000, opens_the_page),
+const BUDGETS: [(&str, u64, FileFilter); 12] = [
+    ("the page", 1_310_000, is_page_file),
     ("trace files", 243_000, |name| name.contains(crate::page::TRACES)),
     ("the scenario editor", 95_000, |name| name == crate::page::EDITOR),
     ("the debugger's Code tab", 55_000, |name| name.starts_with(crate::page::CODE)),
-    ("the log analyzer", 775_000, shows_an_analysis),
+    ("the log analyzer", 775_000, is_analyzer_file),
     ("the map", 512_000, |name| name.starts_with("map")),
-    ("a tab as a Raft node", 300_000, |name| opens_a_tab(name) && !name.contains("pbft")),
+    ("a tab as a Raft node", 300_000, |name| is_tab_file(name) && !name.contains("pbft")),
     ("a tab as a PBFT replica", 300_000, |name| {
-        opens_a_tab(name) && !name.contains("raft") && (name.contains("pbft") || !name.contains("quorumscope_tab"))
+        is_tab_file(name) && !name.contains("raft") && (name.contains("pbft") || !name.contains("quorumscope_tab"))
     }),
     ("a figure before it is visible", 15_000, |name| name == "quorum-scope.js"),
-    ("a running Raft figure", 334_000, runs_a_figure),
-    ("a running PBFT figure", 514_000, |name| runs_a_figure(name) || name == "quorum-scope.pbft.wasm"),
+    ("a running Raft figure", 334_000, is_figure_file),
+    ("a running PBFT figure", 514_000, |name| is_figure_file(name) || name == "quorum-scope.pbft.wasm"),
     ("the rest of a figure", 440_000, |name| name == "quorum-scope.rest.wasm"),
 ];
 
 /// Whether a file counts towards the main page. This is the default for files that belong to no other download.
-fn opens_the_page(name: &str) -> bool {
-    let others = ["quorum-scope.", "embed", "snippets.html", "map", "tab", "docs/", "example/", "laboratory/witness/"];
-    !others.iter().any(|other| name.starts_with(other))
+fn is_page_file(name: &str) -> bool {
+    let foreign_prefixes =
+        ["quorum-scope.", "embed", "snippets.html", "map", "tab", "docs/", "example/", "laboratory/witness/"];
+    !foreign_prefixes.iter().any(|prefix| name.starts_with(prefix))
         && !name.contains(crate::page::TRACES)
         && name != crate::page::EDITOR
         && !name.starts_with(crate::page::CODE)
-        && !shows_an_analysis(name)
+        && !is_analyzer_file(name)
 }
 
-fn opens_a_tab(name: &str) -> bool {
+fn is_tab_file(name: &str) -> bool {
     name.starts_with("tab") || ["shell/style.css", "shell/theme.js"].contains(&name)
 }
 
-fn shows_an_analysis(name: &str) -> bool {
+fn is_analyzer_file(name: &str) -> bool {
     name == "analysis.html" || name.starts_with("analysis/")
 }
 
-fn runs_a_figure(name: &str) -> bool {
+fn is_figure_file(name: &str) -> bool {
     name.strip_prefix("quorum-scope.").is_some_and(|suffix| {
         !["pbft.wasm", "rest.wasm", "standalone.js"].contains(&suffix) && !suffix.starts_with("app/")
     })
 }
 
-fn script(name: &str) -> Command {
+fn split_script(name: &str) -> Command {
     let mut command = Command::new("node");
     command.arg(paths::root().join("xtask/split").join(name));
     command
@@ -64,21 +65,21 @@ fn script(name: &str) -> Command {
 ///
 /// The first two parts contain the code that `xtask/split/visit-figure.mjs` executes.
 pub fn split(module: &Path, name: &str, dir: &Path) -> Result<()> {
-    tools::npm()?;
+    tools::install_npm_packages()?;
     let bindgen = Bindgen { keep_names: true, omit_default_module_path: true, ..Bindgen::default() };
     bindgen.generate(module, name, dir)?;
-    paths::run(script("main.mjs").arg(module).arg(dir.join(name)))
+    paths::run(split_script("main.mjs").arg(module).arg(dir.join(name)))
 }
 
 /// Minifies the scripts and style sheets under `dir`, and reorders the functions of its wasm modules.
 pub fn minify(dir: &Path) -> Result<()> {
-    tools::npm()?;
-    paths::run(script("minify.mjs").arg(dir))
+    tools::install_npm_packages()?;
+    paths::run(split_script("minify.mjs").arg(dir))
 }
 
 /// Writes `.br` and `.gz` variants of the text and wasm files under `dir`.
 pub fn compress(dir: &Path) -> Result<()> {
-    paths::run(script("compress.mjs").arg(dir))
+    paths::run(split_script("compress.mjs").arg(dir))
 }
 
 /// Prints the download sizes of the built page, checks the budgets, and tests the wasm split.
@@ -93,13 +94,13 @@ pub fn test() -> Result<()> {
         }
     }
     files.sort();
-    check(&files).and(paths::run(&mut script("split.test.mjs")))
+    check_budgets(&files).and(paths::run(&mut split_script("split.test.mjs")))
 }
 
-fn check(files: &[(String, u64)]) -> Result<()> {
+fn check_budgets(files: &[(String, u64)]) -> Result<()> {
     let mut overruns = Vec::new();
-    for (download, budget, contains) in BUDGETS {
-        let files = files.iter().filter(|(name, _)| contains(name));
+    for (download, budget, is_in_download) in BUDGETS {
+        let files = files.iter().filter(|(name, _)| is_in_download(name));
         let total: u64 = files.clone().map(|(_, bytes)| bytes).sum();
         eprintln!("{download:<36} {total:>8} of {budget} bytes in brotli");
         for (name, bytes) in files {
@@ -119,12 +120,12 @@ mod tests {
 
     #[test]
     fn new_file_counts_towards_budget() {
-        for (module, new, budget) in [
+        for (module, new_file, budget) in [
             ("laboratory/quorumscope_web_bg.wasm", "fonts/sans.woff2", 1_310_000),
             ("quorum-scope.wasm", "quorum-scope.css", 334_000),
         ] {
-            assert!(check(&[(module.into(), budget)]).is_ok());
-            assert!(check(&[(module.into(), budget), (new.into(), 1)]).is_err());
+            assert!(check_budgets(&[(module.into(), budget)]).is_ok());
+            assert!(check_budgets(&[(module.into(), budget), (new_file.into(), 1)]).is_err());
         }
     }
 }

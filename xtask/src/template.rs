@@ -32,21 +32,21 @@ pub fn test(targets: Targets) -> Result<()> {
 
     let shell = Shell::new()?;
     let parent = tempfile::tempdir()?;
-    let copy = parent.path().join("my-cluster");
+    let copy_dir = parent.path().join("my-cluster");
     shell.run(parent.path(), setup, Outcome::Success)?;
     for command in test_commands.lines() {
         if targets == Targets::Wasm && !command.starts_with("wasm-pack") {
             continue;
         }
-        let output = shell.run(&copy, command, Outcome::Success)?;
+        let output = shell.run(&copy_dir, command, Outcome::Success)?;
         // The runner also succeeds if it skips all tests.
         expect_text(&output, "test result: ok. 2 passed")?;
     }
-    check_versions(&copy)?;
+    check_versions(&copy_dir)?;
 
-    replace(&copy.join("src/lib.rs"), "self.sold + count >", "self.sold >")?;
-    replace(&copy.join("tests/partition.toml"), "heal = true", "crash = \"leader\"")?;
-    let output = shell.run(&copy, "wasm-pack test --node --test cluster", Outcome::Failure)?;
+    plant_bug(&copy_dir.join("src/lib.rs"), "self.sold + count >", "self.sold >")?;
+    plant_bug(&copy_dir.join("tests/partition.toml"), "heal = true", "crash = \"leader\"")?;
+    let output = shell.run(&copy_dir, "wasm-pack test --node --test cluster", Outcome::Failure)?;
     for text in failure_report.lines().chain(["running seed 0", "unmet expectation", "0 passed; 2 failed"]) {
         expect_text(&output, text)?;
     }
@@ -99,9 +99,9 @@ fn code_blocks(markdown: &str) -> Vec<&str> {
 }
 
 /// Checks that the workspace's lock file has determined every dependency of the copy.
-fn check_versions(copy: &Path) -> Result<()> {
+fn check_versions(copy_dir: &Path) -> Result<()> {
     let workspace_lock = fs::read_to_string(paths::root().join("Cargo.lock"))?;
-    for package in fs::read_to_string(copy.join("Cargo.lock"))?.split("[[package]]") {
+    for package in fs::read_to_string(copy_dir.join("Cargo.lock"))?.split("[[package]]") {
         if let Some(checksum) = package.lines().find(|line| line.starts_with("checksum = ")) {
             ensure!(workspace_lock.contains(checksum), "the template needs a package that Cargo.lock lacks:{package}");
         }
@@ -109,7 +109,7 @@ fn check_versions(copy: &Path) -> Result<()> {
     Ok(())
 }
 
-fn replace(file: &Path, old: &str, new: &str) -> Result<()> {
+fn plant_bug(file: &Path, old: &str, new: &str) -> Result<()> {
     let text = fs::read_to_string(file)?;
     ensure!(text.contains(old), "cannot plant a bug: {} does not contain `{old}`", file.display());
     Ok(fs::write(file, text.replace(old, new))?)

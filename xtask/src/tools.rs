@@ -11,12 +11,12 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-const NAMES: [&str; 3] = ["wasm-pack", "wasm-bindgen", "wasm-bindgen-test-runner"];
+const WASM_TOOL_NAMES: [&str; 3] = ["wasm-pack", "wasm-bindgen", "wasm-bindgen-test-runner"];
 
 /// Builds wasm-pack and its tools. Returns the environment variables for a command that uses them.
 pub fn wasm_pack_environment() -> Result<Vec<(&'static str, OsString)>> {
     paths::run(&mut paths::cargo(&["build", "--locked", "-p", "wasm-tools", "-p", features::PACKAGE, "--bins"]))?;
-    let mut path = vec![link()?];
+    let mut path = vec![link_wasm_tools()?];
     path.extend(env::split_paths(&env::var_os("PATH").unwrap_or_default()));
     Ok(vec![
         ("PATH", env::join_paths(path)?),
@@ -26,14 +26,14 @@ pub fn wasm_pack_environment() -> Result<Vec<(&'static str, OsString)>> {
     ])
 }
 
-fn link() -> Result<PathBuf> {
+fn link_wasm_tools() -> Result<PathBuf> {
     let dir = paths::target().join("wasm-tools");
     fs::create_dir_all(&dir).with_context(|| format!("cannot create {}", dir.display()))?;
-    let tools = paths::target().join("debug/wasm-tools");
-    let built_at = fs::metadata(&tools)?.modified()?;
+    let executable = paths::target().join("debug/wasm-tools");
+    let built_at = fs::metadata(&executable)?.modified()?;
     // Another step may be running the tools, so a current link stays in place.
     let _lock = paths::lock("wasm-tools")?;
-    for name in NAMES {
+    for name in WASM_TOOL_NAMES {
         let link = dir.join(name).with_extension(env::consts::EXE_EXTENSION);
         if let Ok(existing) = fs::metadata(&link) {
             if existing.modified()? >= built_at {
@@ -41,20 +41,20 @@ fn link() -> Result<PathBuf> {
             }
             fs::remove_file(&link)?;
         }
-        fs::hard_link(&tools, &link)
-            .or_else(|_| fs::copy(&tools, &link).map(drop))
+        fs::hard_link(&executable, &link)
+            .or_else(|_| fs::copy(&executable, &link).map(drop))
             .with_context(|| format!("cannot link {}", link.display()))?;
     }
     Ok(dir)
 }
 
 /// Installs the packages of `xtask/package-lock.json`, unless they are installed already.
-pub fn npm() -> Result<()> {
-    npm_in("xtask")
+pub fn install_npm_packages() -> Result<()> {
+    install_npm_packages_in("xtask")
 }
 
-/// Like `npm`, for the lock file in `dir`.
-pub fn npm_in(dir: &str) -> Result<()> {
+/// Like `install_npm_packages`, for the lock file in `dir`.
+pub fn install_npm_packages_in(dir: &str) -> Result<()> {
     let _lock = paths::lock("npm")?;
     let dir = paths::root().join(dir);
     let lock_file = fs::read(dir.join("package-lock.json"))?;
@@ -68,7 +68,7 @@ pub fn npm_in(dir: &str) -> Result<()> {
 
 /// Installs Playwright, and returns the command that runs one project of `playwright.config.mjs`.
 pub fn playwright(project: &str) -> Result<Command> {
-    npm()?;
+    install_npm_packages()?;
     let mut command = Command::new(paths::root().join("xtask/node_modules/.bin/playwright"));
     command.args(["test", "--project", project]).current_dir(paths::root());
     Ok(command)
@@ -76,12 +76,12 @@ pub fn playwright(project: &str) -> Result<Command> {
 
 /// Fails unless a program of this name is in PATH.
 pub fn require(program: &str) -> Result<()> {
-    ensure!(has(program), "`{program}` is not in PATH; see ./test for how to install it");
+    ensure!(is_in_path(program), "`{program}` is not in PATH; see ./test for how to install it");
     Ok(())
 }
 
 /// Whether a program of this name is in PATH.
-pub fn has(program: &str) -> bool {
+pub fn is_in_path(program: &str) -> bool {
     let name = Path::new(program).with_extension(env::consts::EXE_EXTENSION);
     env::split_paths(&env::var_os("PATH").unwrap_or_default()).any(|dir| dir.join(&name).is_file())
 }

@@ -7,21 +7,21 @@ use std::process::{Command, Stdio};
 
 use serde_json::Value;
 
-use super::{expect_error, quorumscope, shipped, test_dir, text};
+use super::{expect_error, lossy_text, quorumscope, shipped_scenario, test_dir};
 
-fn sample(name: &str) -> String {
+fn sample_path(name: &str) -> String {
     format!("{}/../tests/samples/{name}", env!("CARGO_MANIFEST_DIR"))
 }
 
-fn analyze() -> Command {
+fn analyze_command() -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_quorumscope"));
     command.arg("analyze");
     command
 }
 
-fn analysis(command: &mut Command) -> Value {
+fn run_for_json(command: &mut Command) -> Value {
     let output = command.arg("--json").output().unwrap();
-    assert_eq!(output.status.code(), Some(0), "{}", text(&output.stderr));
+    assert_eq!(output.status.code(), Some(0), "{}", lossy_text(&output.stderr));
     serde_json::from_slice(&output.stdout).unwrap()
 }
 
@@ -31,34 +31,36 @@ fn analyze_reads_directories_recursively() {
     let logs = ["e1", "e2", "e3"].map(|name| format!("etcd-server-{name}.log"));
     for (log, subdir) in logs.iter().zip(["a", "b/c", "d"]) {
         fs::create_dir_all(root.join(subdir)).unwrap();
-        fs::copy(sample(log), root.join(subdir).join(log)).unwrap();
+        fs::copy(sample_path(log), root.join(subdir).join(log)).unwrap();
     }
-    let from_files = analysis(analyze().args(logs.map(|log| sample(&log))));
-    let from_dir = analysis(analyze().arg(&root));
+    let from_files = run_for_json(analyze_command().args(logs.map(|log| sample_path(&log))));
+    let from_dir = run_for_json(analyze_command().arg(&root));
     assert!(from_files["leaders"].as_array().unwrap().len() > 1);
     assert_eq!(from_dir["leaders"], from_files["leaders"]);
 }
 
 #[test]
 fn analyze_reads_stdin_and_saved_json() {
-    let piped = analysis(analyze().stdin(File::open(sample("etcd-server-e1.log")).unwrap()));
-    assert_eq!(piped["files"][0], "standard input");
-    let saved = test_dir("open-saved").join("analysis.json");
-    fs::write(&saved, piped.to_string()).unwrap();
-    assert_eq!(analysis(analyze().arg(saved))["leaders"], piped["leaders"]);
+    let from_stdin = run_for_json(analyze_command().stdin(File::open(sample_path("etcd-server-e1.log")).unwrap()));
+    assert_eq!(from_stdin["files"][0], "standard input");
+    let saved_file = test_dir("open-saved").join("analysis.json");
+    fs::write(&saved_file, from_stdin.to_string()).unwrap();
+    assert_eq!(run_for_json(analyze_command().arg(saved_file))["leaders"], from_stdin["leaders"]);
 }
 
 #[test]
 fn analyze_exits_with_1_on_violation() {
-    assert_eq!(quorumscope(&["analyze", &sample("tlc-two-leaders.json")]).status.code(), Some(1));
+    assert_eq!(quorumscope(&["analyze", &sample_path("tlc-two-leaders.json")]).status.code(), Some(1));
 }
 
 #[test]
 fn analyze_rejects_invalid_input() {
     assert!(expect_error(&["analyze", "nowhere.log"]).contains("no such file"));
     assert!(expect_error(&["analyze", &test_dir("open-empty").display().to_string()]).contains("contains no files"));
-    assert!(expect_error(&["analyze", &shipped("first-election.toml")]).contains("quorumscope run"));
-    assert!(expect_error(&["analyze", &sample("etcd-server-e1.log"), "--what-if", "soon"]).contains("is not a time"));
+    assert!(expect_error(&["analyze", &shipped_scenario("first-election.toml")]).contains("quorumscope run"));
+    assert!(
+        expect_error(&["analyze", &sample_path("etcd-server-e1.log"), "--what-if", "soon"]).contains("is not a time")
+    );
     assert!(expect_error(&["analyze", "-", "--web", "--web-dir", "nowhere"]).contains("cargo xtask page"));
 }
 
@@ -78,35 +80,41 @@ fn analyze_suggests_sample_for_near_miss() {
 #[test]
 fn what_if_prints_runnable_scenario() {
     let scenario = test_dir("what-if").join("scenario.toml");
-    fs::write(&scenario, quorumscope(&["analyze", &sample("etcd-server-e1.log"), "--what-if", "end"]).stdout).unwrap();
+    fs::write(&scenario, quorumscope(&["analyze", &sample_path("etcd-server-e1.log"), "--what-if", "end"]).stdout)
+        .unwrap();
     let output = quorumscope(&["run", &scenario.display().to_string()]);
-    assert_eq!(output.status.code(), Some(0), "{}", text(&output.stderr));
+    assert_eq!(output.status.code(), Some(0), "{}", lossy_text(&output.stderr));
 }
 
 #[test]
 fn converted_file_can_be_analyzed() {
     let out = test_dir("convert").join("analysis.json").display().to_string();
-    let log = sample("etcd-server-e1.log");
+    let log = sample_path("etcd-server-e1.log");
     assert_eq!(quorumscope(&["trace", "convert", &log, "--format", "analysis", "--out", &out]).status.code(), Some(0));
-    assert_eq!(analysis(analyze().arg(out))["leaders"], analysis(analyze().arg(&log))["leaders"]);
+    assert_eq!(
+        run_for_json(analyze_command().arg(out))["leaders"],
+        run_for_json(analyze_command().arg(&log))["leaders"]
+    );
     assert!(expect_error(&["trace", "convert", &log, "--format", "itf"]).contains("cannot represent"));
 }
 
 #[test]
 fn web_server_rejects_foreign_host_header() {
-    let page = test_dir("open-page");
-    fs::write(page.join("analysis.html"), "").unwrap();
-    let mut server = analyze();
-    server.args([&sample("etcd-server-e1.log"), "--web", "--web-dir"]).arg(page);
+    let page_dir = test_dir("open-page");
+    fs::write(page_dir.join("analysis.html"), "").unwrap();
+    let mut server = analyze_command();
+    server.args([&sample_path("etcd-server-e1.log"), "--web", "--web-dir"]).arg(page_dir);
     let mut server = server.stdout(Stdio::piped()).spawn().unwrap();
     let line = BufReader::new(server.stdout.take().unwrap()).lines().next().unwrap().unwrap();
     let address = line.trim_start_matches("page  http://").trim_end_matches("/analysis.html#analysis.json");
+
     let get_analysis = |host: &str| -> std::io::Result<String> {
         let mut stream = TcpStream::connect(address)?;
         let mut response = String::new();
         write!(stream, "GET /analysis.json HTTP/1.1\r\nHost: {host}\r\nConnection: close\r\n\r\n")?;
         stream.read_to_string(&mut response).map(|_| response)
     };
+
     let local_response = get_analysis(address);
     let foreign_response = get_analysis("rebound.example");
     server.kill().and_then(|()| server.wait()).unwrap();
@@ -117,7 +125,7 @@ fn web_server_rejects_foreign_host_header() {
 #[test]
 fn unreachable_watch_fails_without_leaking_password() {
     let output = quorumscope(&["watch", "etcd", "http://root:secret@127.0.0.1:1", "http://127.0.0.1:2"]);
-    let line = text(&output.stderr);
+    let line = lossy_text(&output.stderr);
     assert_eq!(output.status.code(), Some(3), "{line}");
     assert!(line.contains("http://127.0.0.1:1 never returned a status") && !line.contains("secret"), "{line}");
     assert_eq!(line.matches("never returned a status").count(), 1, "{line}");

@@ -8,7 +8,7 @@ use quorumscope_server::config::NodeConfig;
 use quorumscope_server::keys::{self, ClusterPlan};
 use serde_json::{Value, json};
 
-use super::{expect_error, quorumscope, test_dir, text};
+use super::{expect_error, lossy_text, quorumscope, test_dir};
 
 #[test]
 fn kv_and_admin_output_and_exit_codes() {
@@ -22,36 +22,38 @@ fn kv_and_admin_output_and_exit_codes() {
     Daemon::init(&config).unwrap();
     let runtime = tokio::runtime::Runtime::new().unwrap();
     let daemon = runtime.block_on(Daemon::start(config)).unwrap();
-    let [client, backup] = ["client.toml", "backup"].map(|name| dir.join(name).display().to_string());
+
+    let [client_file, backup] = ["client.toml", "backup"].map(|name| dir.join(name).display().to_string());
     let endpoint = format!("http://{}", daemon.api());
-    let target = ["--client", &client, "--endpoint", &endpoint, "--timeout", "60s"];
-    let run = |words: &[&str], code: i32| {
-        let output = quorumscope(&[words, &target].concat());
-        assert_eq!(output.status.code(), Some(code), "{words:?}: {}", text(&output.stderr));
-        text(&output.stdout)
+    let connection_options = ["--client", &client_file, "--endpoint", &endpoint, "--timeout", "60s"];
+    // Runs a command against the node, checks its exit code, and returns its output.
+    let run_expecting = |words: &[&str], code: i32| {
+        let output = quorumscope(&[words, &connection_options].concat());
+        assert_eq!(output.status.code(), Some(code), "{words:?}: {}", lossy_text(&output.stderr));
+        lossy_text(&output.stdout)
     };
 
-    assert!(run(&["kv", "set", "a/b", "-1"], 0).starts_with("set at index "));
-    assert_eq!(run(&["kv", "get", "a/b"], 0), "-1\n");
-    assert!(run(&["kv", "delete", "a/b"], 0).starts_with("deleted"));
-    assert_eq!(run(&["kv", "get", "a/b"], 1), "");
-    conditions_lists_and_watches(run);
-    json_output(run);
+    assert!(run_expecting(&["kv", "set", "a/b", "-1"], 0).starts_with("set at index "));
+    assert_eq!(run_expecting(&["kv", "get", "a/b"], 0), "-1\n");
+    assert!(run_expecting(&["kv", "delete", "a/b"], 0).starts_with("deleted"));
+    assert_eq!(run_expecting(&["kv", "get", "a/b"], 1), "");
+    check_conditions_lists_and_watches(run_expecting);
+    check_json_output(run_expecting);
     assert!(expect_error(&["kv", "get", "a", "--endpoint", &endpoint]).contains("token"));
 
-    assert_eq!(run(&["admin", "add", "n2"], 0), "voters: n1; learners: n2\n");
-    let status = run(&["admin", "status"], 1);
+    assert_eq!(run_expecting(&["admin", "add", "n2"], 0), "voters: n1; learners: n2\n");
+    let status = run_expecting(&["admin", "status"], 1);
     let rows: Vec<Vec<_>> = status.lines().map(|line| line.split_whitespace().take(2).collect()).collect();
     assert_eq!(rows, [["NODE", "ROLE"], ["n1", "leader"], ["n2", "unreachable"]]);
-    assert_eq!(run(&["admin", "remove", "n2"], 0), "voters: n1\n");
-    run(&["admin", "status"], 0);
-    run(&["admin", "transfer", "n2"], 2);
-    run(&["admin", "backup", &backup], 0);
+    assert_eq!(run_expecting(&["admin", "remove", "n2"], 0), "voters: n1\n");
+    run_expecting(&["admin", "status"], 0);
+    run_expecting(&["admin", "transfer", "n2"], 2);
+    run_expecting(&["admin", "backup", &backup], 0);
     quorumscope_server::backup::decode(&std::fs::read(&backup).unwrap()).unwrap();
-    run(&["admin", "backup", &backup], 2);
+    run_expecting(&["admin", "backup", &backup], 2);
 
     runtime.block_on(daemon.stop());
-    run(&["admin", "status"], 3);
+    run_expecting(&["admin", "status"], 3);
 }
 
 /// A real node takes 5 s to report a stall, so a small server gives the responses of one.
@@ -73,17 +75,17 @@ fn admin_status_names_node_that_is_not_ready() {
         }
     });
     let output = quorumscope(&["admin", "status", "--endpoint", &endpoint]);
-    let table = text(&output.stdout);
-    assert_eq!(output.status.code(), Some(1), "{table}{}", text(&output.stderr));
+    let table = lossy_text(&output.stdout);
+    assert_eq!(output.status.code(), Some(1), "{table}{}", lossy_text(&output.stderr));
     assert!(table.lines().any(|row| row.starts_with("n1") && row.contains("not ready: the disk hangs")), "{table}");
 }
 
-fn conditions_lists_and_watches(run: impl Fn(&[&str], i32) -> String) {
-    let kv = |words: &str, code| run(&["kv"].into_iter().chain(words.split(' ')).collect::<Vec<_>>(), code);
+fn check_conditions_lists_and_watches(run_expecting: impl Fn(&[&str], i32) -> String) {
+    let kv = |words: &str, code| run_expecting(&["kv"].into_iter().chain(words.split(' ')).collect::<Vec<_>>(), code);
     let revision = kv("set lock a\tb --if-absent --ttl 1h --show-revision", 0).trim().to_owned();
     assert_eq!(kv("get lock --show-revision --raw", 0), format!("{revision} a\tb"));
-    let listed = kv("list lo --show-cursor", 0);
-    let cursor = listed.strip_prefix(&format!("lock\t{revision}\ta\\tb\n")).expect(&listed).trim();
+    let listing = kv("list lo --show-cursor", 0);
+    let cursor = listing.strip_prefix(&format!("lock\t{revision}\ta\\tb\n")).expect(&listing).trim();
     for (words, code) in [("set lock b --if-absent", 4), ("delete lock --if-revision 1", 4), ("renew no --ttl 1s", 1)] {
         assert_eq!(kv(words, code), "");
     }
@@ -92,24 +94,24 @@ fn conditions_lists_and_watches(run: impl Fn(&[&str], i32) -> String) {
     kv("watch --after x", 2);
 }
 
-fn json_output(run: impl Fn(&[&str], i32) -> String) {
-    let lines = |command: &str| -> Vec<Value> {
+fn check_json_output(run_expecting: impl Fn(&[&str], i32) -> String) {
+    let json_lines = |command: &str| -> Vec<Value> {
         let words: Vec<&str> = command.split(' ').chain(["--json"]).collect();
-        run(&words, 0).lines().map(|line| serde_json::from_str(line).expect(line)).collect()
+        run_expecting(&words, 0).lines().map(|line| serde_json::from_str(line).expect(line)).collect()
     };
-    let revision = lines("kv set json/a 1")[0]["revision"].clone();
+    let revision = json_lines("kv set json/a 1")[0]["revision"].clone();
     let entry = json!({ "key": "json/a", "value": "1", "revision": revision, "ttl_ms": null });
-    assert_eq!(lines("kv get json/a")[0], entry);
-    let listed = lines("kv list json/ --show-cursor");
-    assert_eq!(listed[0], entry);
-    let cursor = listed[1]["cursor"].as_str().expect("the last line holds the cursor");
-    assert!(lines("kv list json/ --start-after json/a").is_empty());
-    assert_eq!(lines("kv delete json/a")[0]["deleted"], true);
-    let changes = lines(&format!("kv watch json/ --after {cursor} --limit 1"));
+    assert_eq!(json_lines("kv get json/a")[0], entry);
+    let listing = json_lines("kv list json/ --show-cursor");
+    assert_eq!(listing[0], entry);
+    let cursor = listing[1]["cursor"].as_str().expect("the last line holds the cursor");
+    assert!(json_lines("kv list json/ --start-after json/a").is_empty());
+    assert_eq!(json_lines("kv delete json/a")[0]["deleted"], true);
+    let changes = json_lines(&format!("kv watch json/ --after {cursor} --limit 1"));
     assert_eq!(changes[0]["type"], "delete");
     assert_eq!(changes[0]["key"], "json/a");
 
-    assert_eq!(lines("admin status")[0][0]["role"], "leader");
-    assert_eq!(lines("admin add n3"), [json!({ "voters": ["n1"], "learners": ["n3"], "observers": [] })]);
-    assert_eq!(lines("admin remove n3")[0]["learners"], json!([]));
+    assert_eq!(json_lines("admin status")[0][0]["role"], "leader");
+    assert_eq!(json_lines("admin add n3"), [json!({ "voters": ["n1"], "learners": ["n3"], "observers": [] })]);
+    assert_eq!(json_lines("admin remove n3")[0]["learners"], json!([]));
 }

@@ -3,22 +3,22 @@
 use std::fs;
 use std::path::Path;
 
-use super::{expect_error, quorumscope, shipped, test_dir, text};
+use super::{expect_error, lossy_text, quorumscope, shipped_scenario, test_dir};
 
-fn figure(arguments: &str) -> String {
+fn render_figure(arguments: &str) -> String {
     let output = quorumscope(&["figure"].into_iter().chain(arguments.split(' ')).collect::<Vec<_>>());
-    assert!(output.status.success() && output.stderr.is_empty(), "{}", text(&output.stderr));
-    text(&output.stdout)
+    assert!(output.status.success() && output.stderr.is_empty(), "{}", lossy_text(&output.stderr));
+    lossy_text(&output.stdout)
 }
 
 #[test]
 fn figure_renders_frame_diagram_and_animation() {
-    assert!(figure("--list").lines().any(|line| line.starts_with("leader-crash ")));
-    assert!(!figure("leader-crash --at 619ms").contains(">crashed<"));
-    assert!(figure("leader-crash --at 620ms").contains(">crashed<"));
-    assert!(figure("leader-crash --logs --width 340").contains("viewBox=\"0 0 340 490\""));
-    assert!(figure("leader-crash --from 600ms --until 700ms").contains("<animateTransform"));
-    let diagram = figure("leader-crash --from 600ms --until 700ms --lanes --theme light");
+    assert!(render_figure("--list").lines().any(|line| line.starts_with("leader-crash ")));
+    assert!(!render_figure("leader-crash --at 619ms").contains(">crashed<"));
+    assert!(render_figure("leader-crash --at 620ms").contains(">crashed<"));
+    assert!(render_figure("leader-crash --logs --width 340").contains("viewBox=\"0 0 340 490\""));
+    assert!(render_figure("leader-crash --from 600ms --until 700ms").contains("<animateTransform"));
+    let diagram = render_figure("leader-crash --from 600ms --until 700ms --lanes --theme light");
     assert!(diagram.contains(">640 ms<"));
     assert!(["<animate", ">follower<", "<style"].iter().all(|part| !diagram.contains(part)));
 }
@@ -26,8 +26,8 @@ fn figure_renders_frame_diagram_and_animation() {
 #[test]
 fn figure_from_file_matches_built_in_scenario() {
     let out = test_dir("figure").join("f.svg").display().to_string();
-    assert!(quorumscope(&["figure", &shipped("snapshot.toml"), "--at", "2s", "--out", &out]).status.success());
-    assert_eq!(fs::read_to_string(out).expect("the file was written"), figure("snapshot --at 2s"));
+    assert!(quorumscope(&["figure", &shipped_scenario("snapshot.toml"), "--at", "2s", "--out", &out]).status.success());
+    assert_eq!(fs::read_to_string(out).expect("the file was written"), render_figure("snapshot --at 2s"));
 }
 
 #[test]
@@ -52,17 +52,17 @@ fn figure_rejects_invalid_input() {
 #[test]
 fn documented_figures_are_up_to_date() {
     let docs = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs");
-    let read = |name: &str| fs::read_to_string(docs.join(name)).expect(name);
-    let page = read("how-to/figures.md");
-    let mut compared = 0;
+    let read_doc = |name: &str| fs::read_to_string(docs.join(name)).expect(name);
+    let page = read_doc("how-to/figures.md");
+    let mut compared_figures = 0;
     for command in page.lines().filter_map(|line| line.strip_prefix("quorumscope figure ")) {
         let (arguments, file) = command.split_once(" --out ").expect("the command names a file");
-        let svg = figure(arguments);
+        let svg = render_figure(arguments);
         if page.contains(&format!("](../images/{file})")) {
-            let saved = read(&format!("images/{file}"));
+            let saved = read_doc(&format!("images/{file}"));
             assert!(svg == saved, "{file} is stale; run in docs/images/: quorumscope figure {command}");
-            compared += 1;
+            compared_figures += 1;
         }
     }
-    assert_eq!(compared, 4);
+    assert_eq!(compared_figures, 4);
 }

@@ -3,22 +3,25 @@
 use std::fs;
 use std::process::Command;
 
-use super::{expect_error, quorumscope, sweep, test_dir, text};
+use super::{expect_error, lossy_text, quorumscope, sweep, test_dir};
 
 #[test]
 fn bash_completion_omits_hidden_commands() {
     let script = r#"eval "$("$0" completions bash)"; COMP_WORDS=(quorumscope "$@"); COMP_CWORD=$#
         _quorumscope quorumscope "${COMP_WORDS[$#]}" "${COMP_WORDS[$# - 1]}"; echo "${COMPREPLY[@]}""#;
-    for (typed, offered) in [(&["co"][..], "config completions"), (&["serve", "--no"], "--nodes"), (&["ref"], "")] {
-        let output = Command::new("bash").args(["-c", script, env!("CARGO_BIN_EXE_quorumscope")]).args(typed).output();
-        assert_eq!(text(&output.expect("bash starts").stdout).trim(), offered);
+    for (typed_words, expected_completions) in
+        [(&["co"][..], "config completions"), (&["serve", "--no"], "--nodes"), (&["ref"], "")]
+    {
+        let output =
+            Command::new("bash").args(["-c", script, env!("CARGO_BIN_EXE_quorumscope")]).args(typed_words).output();
+        assert_eq!(lossy_text(&output.expect("bash starts").stdout).trim(), expected_completions);
     }
 }
 
 #[test]
 fn completions_accepts_only_known_shells() {
     for shell in ["zsh", "fish", "elvish", "powershell"] {
-        assert!(text(&quorumscope(&["completions", shell]).stdout).contains("allow-host"), "{shell}");
+        assert!(lossy_text(&quorumscope(&["completions", shell]).stdout).contains("allow-host"), "{shell}");
     }
     assert!(expect_error(&["completions", "csh"]).contains("zsh"));
 }
@@ -29,13 +32,13 @@ fn serve_without_page_suggests_install() {
     let mut serve = Command::new(env!("CARGO_BIN_EXE_quorumscope"));
     let output = serve.arg("serve").current_dir(test_dir("no-page")).output().expect("the binary starts");
     assert_eq!(output.status.code(), Some(3));
-    assert!(text(&output.stderr).contains("cargo xtask install"));
+    assert!(lossy_text(&output.stderr).contains("cargo xtask install"));
 }
 
 /// `serve` needs a page, so `xtask/dist.test.mjs` runs that example.
 #[test]
 fn help_examples_run_in_an_empty_directory() {
-    let help = text(&quorumscope(&["--help"]).stdout);
+    let help = lossy_text(&quorumscope(&["--help"]).stdout);
     let examples = help.lines().filter_map(|line| line.strip_prefix("  quorumscope "));
     let examples: Vec<_> = examples.filter(|example| *example != "serve").collect();
     assert_eq!(examples.len(), 3);
@@ -43,19 +46,19 @@ fn help_examples_run_in_an_empty_directory() {
         let mut command = Command::new(env!("CARGO_BIN_EXE_quorumscope"));
         command.args(example.replace("0..20", if sweep::is_full_tier() { "0..20" } else { "0..1" }).split(' '));
         let output = command.current_dir(test_dir("help-examples")).output().expect("the binary starts");
-        assert!(output.status.success(), "{example}: {}", text(&output.stderr));
+        assert!(output.status.success(), "{example}: {}", lossy_text(&output.stderr));
     }
 }
 
 #[test]
 fn listed_scenarios_run_by_name() {
-    let names = text(&quorumscope(&["run", "--list"]).stdout);
-    assert!(names.lines().count() > 40);
-    for line in names.lines().step_by(sweep::stride()) {
+    let listing = lossy_text(&quorumscope(&["run", "--list"]).stdout);
+    assert!(listing.lines().count() > 40);
+    for line in listing.lines().step_by(sweep::stride()) {
         let (name, _) = line.split_once(' ').expect("a description follows the name");
         let output = quorumscope(&["run", name]);
-        assert!(text(&output.stdout).lines().count() <= 15, "{name}");
-        assert!(output.status.success(), "{name}: {}{}", text(&output.stdout), text(&output.stderr));
+        assert!(lossy_text(&output.stdout).lines().count() <= 15, "{name}");
+        assert!(output.status.success(), "{name}: {}{}", lossy_text(&output.stdout), lossy_text(&output.stderr));
     }
     assert!(expect_error(&["run", "leader-crsh"]).contains("did you mean \"leader-crash\""));
     assert!(expect_error(&["run", "no/such/file"]).contains("no such file"));

@@ -28,7 +28,7 @@ fn quorumscope(arguments: &[&str]) -> Output {
     Command::new(env!("CARGO_BIN_EXE_quorumscope")).args(arguments).output().expect("the binary starts")
 }
 
-fn text(bytes: &[u8]) -> String {
+fn lossy_text(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes).into_owned()
 }
 
@@ -40,19 +40,19 @@ fn test_dir(name: &str) -> PathBuf {
     dir
 }
 
-fn scenarios() -> PathBuf {
+fn scenarios_dir() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../scenarios")
 }
 
-fn shipped(name: &str) -> String {
-    scenarios().join(name).display().to_string()
+fn shipped_scenario(name: &str) -> String {
+    scenarios_dir().join(name).display().to_string()
 }
 
 /// Runs a command that must be rejected as invalid input, and returns its one-line error.
 #[track_caller]
 fn expect_error(arguments: &[&str]) -> String {
     let output = quorumscope(arguments);
-    let line = text(&output.stderr);
+    let line = lossy_text(&output.stderr);
     assert_eq!(output.status.code(), Some(2), "{arguments:?}: {line}");
     assert_eq!(line.trim_end().lines().count(), 1, "{arguments:?}: {line}");
     assert!(output.stdout.is_empty(), "{arguments:?}");
@@ -61,14 +61,14 @@ fn expect_error(arguments: &[&str]) -> String {
 
 #[test]
 fn shipped_scenarios_pass() {
-    let entries = fs::read_dir(scenarios()).expect("the directory of scenarios");
+    let entries = fs::read_dir(scenarios_dir()).expect("the directory of scenarios");
     let mut paths: Vec<_> = entries.map(|entry| entry.expect("an entry").path()).collect();
     paths.retain(|path| path.extension().is_some_and(|extension| extension == "toml"));
     paths.sort();
     assert!(paths.len() >= 10);
     for path in paths.iter().step_by(sweep::stride()) {
         let output = quorumscope(&["run", &path.display().to_string()]);
-        assert_eq!(output.status.code(), Some(0), "{}", text(&output.stdout));
+        assert_eq!(output.status.code(), Some(0), "{}", lossy_text(&output.stdout));
     }
 }
 
@@ -77,7 +77,7 @@ fn explore_and_serve_share_network_profiles() {
     let explore = ["explore", "--protocol", "raft", "--nodes", "3", "--seeds", "0..3", "--faults", "light", "--json"];
     for profile in ["lan", "wan", "throughput"] {
         let output = quorumscope(&[&explore[..], &["--profile", profile]].concat());
-        assert_eq!(output.status.code(), Some(0), "{}", text(&output.stdout));
+        assert_eq!(output.status.code(), Some(0), "{}", lossy_text(&output.stdout));
         let report: Value = serde_json::from_slice(&output.stdout).expect("JSON");
         assert_eq!(report["profile"], profile);
     }
@@ -103,7 +103,7 @@ fn unverified_request_rejects_a_credential() {
 
 #[test]
 fn run_json_has_documented_fields() {
-    let output = quorumscope(&["run", &shipped("first-election.toml"), "--json", "--seed", "5"]);
+    let output = quorumscope(&["run", &shipped_scenario("first-election.toml"), "--json", "--seed", "5"]);
     let report: Value = serde_json::from_slice(&output.stdout).expect("JSON");
     for key in [
         "protocol",
@@ -131,10 +131,10 @@ fn run_json_has_documented_fields() {
 #[test]
 fn run_reports_profile_only_for_raft() {
     for (scenario, profile) in [("first-election.toml", "lan".into()), ("pbft-too-few.toml", Value::Null)] {
-        let path = shipped(scenario);
+        let path = shipped_scenario(scenario);
         let report: Value = serde_json::from_slice(&quorumscope(&["run", &path, "--json"]).stdout).expect("JSON");
         assert_eq!(report["profile"], profile);
-        assert_eq!(text(&quorumscope(&["run", &path]).stdout).contains(", profile "), !profile.is_null());
+        assert_eq!(lossy_text(&quorumscope(&["run", &path]).stdout).contains(", profile "), !profile.is_null());
     }
 }
 
@@ -145,35 +145,37 @@ fn failed_expectation_exits_with_1() {
         .expect("the file is writable");
     let output = quorumscope(&["run", &path.display().to_string()]);
     assert_eq!(output.status.code(), Some(1));
-    assert!(text(&output.stdout).contains("FAILED  at 900ms: leaders = 2"), "{}", text(&output.stdout));
-    assert!(text(&output.stdout).contains("again:   quorumscope run "));
+    assert!(lossy_text(&output.stdout).contains("FAILED  at 900ms: leaders = 2"), "{}", lossy_text(&output.stdout));
+    assert!(lossy_text(&output.stdout).contains("again:   quorumscope run "));
 }
 
 /// Hundreds of concurrent writes of a few values allow more orders than the linearizability search can try.
 #[test]
 fn undecided_run_exits_with_4() {
-    let mut values = Rng::new(1, 1);
-    let step = |at: u32| {
-        let value = values.below(20);
-        format!("[[step]]\nat = \"{at}ms\"\npropose = {{ set = {{ key = \"x\", value = \"{value}\" }} }}\n")
+    let mut rng = Rng::new(1, 1);
+    let step = |time_ms: u32| {
+        let value = rng.below(20);
+        format!("[[step]]\nat = \"{time_ms}ms\"\npropose = {{ set = {{ key = \"x\", value = \"{value}\" }} }}\n")
     };
     let steps: String = (5_000..8_000).map(step).collect();
     let path = test_dir("undecided").join("undecided.toml");
-    let rest = "[network]\nlatency = \"200ms\"\n[[expect]]\nat = \"10s\"\nlinearizable = true\n";
-    fs::write(&path, format!("protocol = \"raft\"\nnodes = 1\nuntil = \"10s\"\n{rest}{steps}"))
+    let network_and_expectation = "[network]\nlatency = \"200ms\"\n[[expect]]\nat = \"10s\"\nlinearizable = true\n";
+    fs::write(&path, format!("protocol = \"raft\"\nnodes = 1\nuntil = \"10s\"\n{network_and_expectation}{steps}"))
         .expect("the file is writable");
     let path = path.display().to_string();
     let output = quorumscope(&["run", &path]);
-    let report_text = text(&output.stdout);
+    let report_text = lossy_text(&output.stdout);
     assert_eq!(output.status.code(), Some(4), "{report_text}");
     assert!(report_text.contains("undecided  at 10s: linearizable = true (inconclusive: "), "{report_text}");
     assert!(!report_text.contains("FAILED") && report_text.contains("again:   quorumscope run "), "{report_text}");
+
+    // The JSON report says the same.
     let output = quorumscope(&["run", &path, "--json"]);
     let report: Value = serde_json::from_slice(&output.stdout).expect("JSON");
     assert_eq!(output.status.code(), Some(4), "{report}");
-    let expected = &report["expectations"][0];
+    let expectation = &report["expectations"][0];
     assert_eq!(
-        (&report["undecided"], &expected["undecided"], &expected["held"]),
+        (&report["undecided"], &expectation["undecided"], &expectation["held"]),
         (&true.into(), &true.into(), &false.into())
     );
 }
@@ -196,7 +198,7 @@ fn expectations_after_early_end_are_unchecked() {
     let steps = "[[step]]\nat = \"1s\"\nrestart = \"n1\"\n[[expect]]\nat = \"2s\"\nleaders = 1\n";
     fs::write(&path, format!("protocol = \"raft\"\nnodes = 3\nuntil = \"3s\"\n{steps}")).expect("the file is writable");
     let output = quorumscope(&["run", &path.display().to_string()]);
-    let report_text = text(&output.stdout);
+    let report_text = lossy_text(&output.stdout);
     assert_eq!(output.status.code(), Some(1), "{report_text}");
     assert!(report_text.contains("at 2s: leaders = 1 (not checked: the run ended early)"), "{report_text}");
 }
@@ -208,7 +210,7 @@ fn run_reports_lost_disk_once_with_remedy() {
                  [[step]]\nat = \"1200ms\"\nrestart = \"n2\"\n[[step]]\nat = \"2s\"\ncrash = \"n2\"\n\
                  [[step]]\nat = \"2100ms\"\nrestart = \"n2\"\n[[expect]]\nat = \"1900ms\"\nagree = true\n";
     fs::write(&path, format!("protocol = \"raft\"\nnodes = 3\nuntil = \"3s\"\n{steps}")).expect("the file is writable");
-    let report_text = text(&quorumscope(&["run", &path.display().to_string()]).stdout);
+    let report_text = lossy_text(&quorumscope(&["run", &path.display().to_string()]).stdout);
     let line = "1200 ms  n2 started with a new disk. It has lost its earlier votes and promises";
     assert!(
         report_text.contains(line) && report_text.contains("Remove n2 from the cluster and add a new node"),
@@ -229,7 +231,7 @@ fn run_warns_when_removal_exceeds_fault_bound() {
     fs::write(&path, format!("protocol = \"hybrid\"\nnodes = 4\nseed = 3\nuntil = \"4s\"\n{steps}"))
         .expect("the file is writable");
     let path = path.display().to_string();
-    let report_text = text(&quorumscope(&["run", &path]).stdout);
+    let report_text = lossy_text(&quorumscope(&["run", &path]).stdout);
     assert!(report_text.contains("epoch 1 with voters n1, n2, n3; no Byzantine fault is tolerated"), "{report_text}");
     assert!(
         report_text.contains(" ms  warning: ")
@@ -243,19 +245,19 @@ fn run_warns_when_removal_exceeds_fault_bound() {
 
 #[test]
 fn run_reports_rolled_back_membership_change() {
-    let report_text = text(&quorumscope(&["run", &shipped("change-rolled-back.toml")]).stdout);
+    let report_text = lossy_text(&quorumscope(&["run", &shipped_scenario("change-rolled-back.toml")]).stdout);
     let lines =
         ["1000 ms  n1 accepted the membership change at index ", "caught up", "2000 ms  3 links cut", "rolled back"];
-    let mut rest = report_text.as_str();
+    let mut remaining_text = report_text.as_str();
     for line in lines {
-        rest = rest.split_once(line).unwrap_or_else(|| panic!("{line} in {report_text}")).1;
+        remaining_text = remaining_text.split_once(line).unwrap_or_else(|| panic!("{line} in {report_text}")).1;
     }
-    assert!(!rest.contains("rejected"), "{report_text}");
+    assert!(!remaining_text.contains("rejected"), "{report_text}");
 }
 
 #[test]
 fn run_omits_automatic_leadership_transfer() {
-    let output = quorumscope(&["run", &shipped("leaders-disk-hangs.toml"), "--json"]);
+    let output = quorumscope(&["run", &shipped_scenario("leaders-disk-hangs.toml"), "--json"]);
     let report: Value = serde_json::from_slice(&output.stdout).expect("JSON");
     assert_eq!(report["accepted"].as_array().map(Vec::len), Some(0), "{report}");
 }
@@ -269,7 +271,7 @@ fn run_reports_rejected_operator_requests() {
         .expect("the file is writable");
     let path = path.display().to_string();
     let output = quorumscope(&["run", &path]);
-    let report_text = text(&output.stdout);
+    let report_text = lossy_text(&output.stdout);
     assert_eq!(output.status.code(), Some(0), "{report_text}");
     assert!(
         report_text.contains("1000 ms  ")
@@ -330,28 +332,31 @@ fn scenario_errors_give_location_and_suggestion() {
 
 #[test]
 fn invalid_arguments_print_one_line_hint() {
-    let explore = |options: &[&str]| expect_error(&[&["explore"], options].concat());
+    let explore_error = |options: &[&str]| expect_error(&[&["explore"], options].concat());
     for (line, expected) in [
         (expect_error(&["run", "/nonexistent/x.toml"]), "no such file"),
         (expect_error(&["run"]), "SCENARIO"),
         (expect_error(&["rum"]), "run"),
         (
-            expect_error(&["run", &shipped("first-election.toml"), "--seed", "x"]),
+            expect_error(&["run", &shipped_scenario("first-election.toml"), "--seed", "x"]),
             "for '--seed <N>': expected a non-negative",
         ),
-        (expect_error(&["run", &shipped("first-election.toml"), "--seed", "-1"]), "expected a non-negative integer"),
-        (explore(&[]), "--protocol"),
-        (explore(&["--protocol", "raft", "--seeds", "-1..5"]), "expected a range such as 0..100"),
-        (explore(&["--protocol", "rafft"]), "did you mean \"raft\"?"),
-        (explore(&["--protocol", "raft", "--seeds", "5..5"]), "is empty"),
-        (explore(&["--protocol", "raft", "--seeds", "9..5"]), "is empty"),
-        (explore(&["--protocol", "raft", "--seeds", "five"]), "expected a range such as 0..100"),
-        (explore(&["--protocol", "raft", "--seeds", "0"]), "is empty"),
-        (explore(&["--protocol", "raft", "--seeds", "0..99999999999999999999"]), "seeds must be below 2^53"),
-        (explore(&["--protocol", "raft", "--nodes", "0"]), "--nodes <N>': expected an integer from 1 to 99"),
-        (explore(&["--protocol", "raft", "--nodes", "-1"]), "expected an integer from 1 to 99"),
-        (explore(&["--protocol", "raft", "--jobs", "100000"]), "expected an integer from 1 to 1024"),
-        (explore(&["--protocol", "raft", "--until", "-1s"]), "is not a duration"),
+        (
+            expect_error(&["run", &shipped_scenario("first-election.toml"), "--seed", "-1"]),
+            "expected a non-negative integer",
+        ),
+        (explore_error(&[]), "--protocol"),
+        (explore_error(&["--protocol", "raft", "--seeds", "-1..5"]), "expected a range such as 0..100"),
+        (explore_error(&["--protocol", "rafft"]), "did you mean \"raft\"?"),
+        (explore_error(&["--protocol", "raft", "--seeds", "5..5"]), "is empty"),
+        (explore_error(&["--protocol", "raft", "--seeds", "9..5"]), "is empty"),
+        (explore_error(&["--protocol", "raft", "--seeds", "five"]), "expected a range such as 0..100"),
+        (explore_error(&["--protocol", "raft", "--seeds", "0"]), "is empty"),
+        (explore_error(&["--protocol", "raft", "--seeds", "0..99999999999999999999"]), "seeds must be below 2^53"),
+        (explore_error(&["--protocol", "raft", "--nodes", "0"]), "--nodes <N>': expected an integer from 1 to 99"),
+        (explore_error(&["--protocol", "raft", "--nodes", "-1"]), "expected an integer from 1 to 99"),
+        (explore_error(&["--protocol", "raft", "--jobs", "100000"]), "expected an integer from 1 to 1024"),
+        (explore_error(&["--protocol", "raft", "--until", "-1s"]), "is not a duration"),
         (expect_error(&["model-check", "--terms", "300"]), "expected an integer from 0 to 15"),
         (expect_error(&["model-check", "--max-seconds", "1.5"]), "expected an integer from 1 to"),
         (expect_error(&["trace", "show", "x", "--from", "-1s"]), "is not a duration"),
@@ -360,18 +365,18 @@ fn invalid_arguments_print_one_line_hint() {
             expect_error(&["serve", "--listen", "localhost:8080"]),
             "expected an IP address and a port, such as 127.0.0.1:8080",
         ),
-        (explore(&["--protocol", "raft", "--faults", "byzantine"]), "raft does not tolerate Byzantine nodes"),
-        (explore(&["--protocol", "raft", "--faults", "sustained", "--profile", "wan"]), "remove --profile"),
-        (explore(&["--protocol", "pbft", "--liars", "1"]), "--liars needs --faults byzantine"),
-        (explore(&["--protocol", "raft", "--faults", "heavvy"]), "did you mean \"heavy\"?"),
-        (explore(&["--protocol", "raft", "--until", "5s"]), "30s to 3600s"),
-        (explore(&["--protocol", "raft", "--until", "soon"]), "is not a duration"),
+        (explore_error(&["--protocol", "raft", "--faults", "byzantine"]), "raft does not tolerate Byzantine nodes"),
+        (explore_error(&["--protocol", "raft", "--faults", "sustained", "--profile", "wan"]), "remove --profile"),
+        (explore_error(&["--protocol", "pbft", "--liars", "1"]), "--liars needs --faults byzantine"),
+        (explore_error(&["--protocol", "raft", "--faults", "heavvy"]), "did you mean \"heavy\"?"),
+        (explore_error(&["--protocol", "raft", "--until", "5s"]), "30s to 3600s"),
+        (explore_error(&["--protocol", "raft", "--until", "soon"]), "is not a duration"),
         (
-            explore(&["--protocol", "raft", "--rule-off", "raft.one-vote-per-trem"]),
+            explore_error(&["--protocol", "raft", "--rule-off", "raft.one-vote-per-trem"]),
             "did you mean \"raft.one-vote-per-term\"?",
         ),
-        (explore(&["--protocol", "raft", "--jobs", "0"]), "--jobs"),
-        (explore(&["--protocol", "raft", "--liars", "1"]), "--liars"),
+        (explore_error(&["--protocol", "raft", "--jobs", "0"]), "--jobs"),
+        (explore_error(&["--protocol", "raft", "--liars", "1"]), "--liars"),
     ] {
         assert!(line.contains(expected), "{line}");
     }
@@ -382,7 +387,7 @@ fn explore_json_reports_success_and_coverage() {
     let runs = sweep::seeds(0..100).end;
     let seeds = format!("0..{runs}");
     let output = quorumscope(&["explore", "--protocol", "raft", "--seeds", &seeds, "--faults", "heavy", "--json"]);
-    assert_eq!(output.status.code(), Some(0), "{}", text(&output.stdout));
+    assert_eq!(output.status.code(), Some(0), "{}", lossy_text(&output.stdout));
     let report: Value = serde_json::from_slice(&output.stdout).expect("JSON");
     for key in ["protocol", "nodes", "runs", "seeds_failed", "first_failure", "events", "events_per_second", "coverage"]
     {
@@ -426,7 +431,7 @@ fn explore_failure_replays_from_link_and_command() {
     let arguments: Vec<&str> = command.split(' ').skip(1).collect();
     let replay = quorumscope(&arguments);
     assert_eq!(replay.status.code(), Some(1));
-    assert!(text(&replay.stdout).contains("FAILED  seed"));
+    assert!(lossy_text(&replay.stdout).contains("FAILED  seed"));
 }
 
 #[test]
@@ -450,7 +455,7 @@ fn model_check_exhausts_small_state_space() {
 #[test]
 fn model_check_prints_shortest_counterexample() {
     let output = quorumscope(&["model-check", "--terms", "2", "--rule-off", "raft.up-to-date-check"]);
-    let report_text = text(&output.stdout);
+    let report_text = lossy_text(&output.stdout);
     assert_eq!(output.status.code(), Some(1), "{report_text}");
     assert!(
         report_text.starts_with("FAILED  The property “Leader completeness” was violated after 8 steps: "),
@@ -462,8 +467,8 @@ fn model_check_prints_shortest_counterexample() {
 #[test]
 fn model_check_reports_rules_without_effect() {
     let report_text = |rule| {
-        let small = ["model-check", "--terms", "1", "--commands", "0", "--rule-off", rule];
-        text(&quorumscope(&small).stdout)
+        let arguments = ["model-check", "--terms", "1", "--commands", "0", "--rule-off", rule];
+        lossy_text(&quorumscope(&arguments).stdout)
     };
     let no_effect = "has no effect within these bounds";
     for rule in ["session.exactly-once", "raft.lease-from-send", "raft.check-quorum"] {
@@ -475,7 +480,7 @@ fn model_check_reports_rules_without_effect() {
 #[test]
 fn model_check_stops_at_state_limit() {
     let output = quorumscope(&["model-check", "--terms", "3", "--max-states", "20000"]);
-    let report_text = text(&output.stdout);
+    let report_text = lossy_text(&output.stdout);
     assert_eq!(output.status.code(), Some(4), "{report_text}");
     assert!(report_text.contains("stopped early by max-states: all states less than "), "{report_text}");
 }

@@ -6,12 +6,12 @@ use quorumscope_lab::presentation::view_model;
 use quorumscope_lab::scenario::{Run, share};
 use serde_json::Value;
 
-use super::{expect_error, quorumscope, test_dir, text};
+use super::{expect_error, lossy_text, quorumscope, test_dir};
 
 /// Under a Byzantine protocol, each replica that executes an invalid membership change reports why it has no effect.
 #[test]
 fn run_explains_rejected_bft_membership_changes() {
-    let step = |at: &str, rest: &str| format!("[[step]]\nat = \"{at}\"\nmembers = {{ {rest} }}\n");
+    let step = |time: &str, fields: &str| format!("[[step]]\nat = \"{time}\"\nmembers = {{ {fields} }}\n");
     let steps = [
         step("1s", "to = \"n2\", promote = \"n4\""),
         step("2s", "to = \"n5\", promote = \"n5\""),
@@ -27,7 +27,7 @@ fn run_explains_rejected_bft_membership_changes() {
         fs::write(&path, head + &steps.concat()).expect("the file is writable");
         let path = path.display().to_string();
         let output = quorumscope(&["run", &path]);
-        let report_text = text(&output.stdout);
+        let report_text = lossy_text(&output.stdout);
         assert_eq!(output.status.code(), Some(0), "{report_text}");
         assert!(report_text.contains("4 nodes and 1 spare"), "{report_text}");
         for reason in [
@@ -48,10 +48,14 @@ fn run_explains_rejected_bft_membership_changes() {
 /// With two Byzantine replicas among four, seed 64 of HotStuff violates only liveness.
 #[test]
 fn explore_targets_one_property_and_counts_others() {
-    let byzantine = ["explore", "--protocol", "hotstuff", "--nodes", "4", "--faults", "byzantine", "--liars", "2"];
-    let explore_with = |options: &[&str]| quorumscope(&[&byzantine[..], &["--seeds", "64..72"], options].concat());
+    let byzantine_sweep =
+        ["explore", "--protocol", "hotstuff", "--nodes", "4", "--faults", "byzantine", "--liars", "2"];
+    let explore_with =
+        |options: &[&str]| quorumscope(&[&byzantine_sweep[..], &["--seeds", "64..72"], options].concat());
     let report: Value = serde_json::from_slice(&explore_with(&["--json"]).stdout).expect("JSON");
     assert_eq!(report["first_failure"]["violations"][0]["property"], "Liveness after calm");
+
+    // With `--property`, the search continues until that property is violated.
     let output = explore_with(&["--json", "--property", "agreement"]);
     assert_eq!(output.status.code(), Some(1));
     let report: Value = serde_json::from_slice(&output.stdout).expect("JSON");
@@ -60,13 +64,16 @@ fn explore_targets_one_property_and_counts_others() {
     let command = failure["command"].as_str().expect("a command");
     assert!(command.ends_with(" --property agreement"), "{command}");
     let arguments: Vec<&str> = command.split(' ').skip(1).collect();
-    assert!(text(&quorumscope(&arguments).stdout).contains("“Agreement” was violated at"));
+    assert!(lossy_text(&quorumscope(&arguments).stdout).contains("“Agreement” was violated at"));
+
+    // Violations of other properties are counted, but do not fail the search.
     let output = explore_with(&["--property", "validity"]);
-    assert_eq!(output.status.code(), Some(0), "{}", text(&output.stdout));
-    assert!(text(&output.stdout).contains("broken  liveness-after-calm in "), "{}", text(&output.stdout));
+    assert_eq!(output.status.code(), Some(0), "{}", lossy_text(&output.stdout));
+    assert!(lossy_text(&output.stdout).contains("broken  liveness-after-calm in "), "{}", lossy_text(&output.stdout));
+
     // The first name is misspelt, and only Raft has the second property.
     for word in ["agreemnt", "election-safety"] {
-        let line = expect_error(&[&byzantine[..], &["--property", word]].concat());
+        let line = expect_error(&[&byzantine_sweep[..], &["--property", word]].concat());
         let expected = format!("--property {word}: hotstuff has no such property; available: ");
         assert!(line.contains(&expected) && line.contains("agreement, ") && !line.contains("leader-"), "{line}");
     }
@@ -77,10 +84,10 @@ fn keep_going_counts_violations_per_property() {
     let sweep = ["explore", "--protocol", "hotstuff", "--nodes", "4", "--faults", "byzantine", "--liars", "2"];
     let output = quorumscope(&[&sweep[..], &["--seeds", "0..8", "--keep-going", "--json"]].concat());
     let report: Value = serde_json::from_slice(&output.stdout).expect("JSON");
-    for broken in report["broken"].as_array().expect("a list") {
-        let name = &broken["property"];
-        let runs = broken["runs"].as_u64();
-        let first = broken["first_seed"].as_u64();
+    for violation_count in report["broken"].as_array().expect("a list") {
+        let name = &violation_count["property"];
+        let runs = violation_count["runs"].as_u64();
+        let first_seed = violation_count["first_seed"].as_u64();
         let violates = |seed: u64| {
             let seeds = format!("{seed}..{}", seed + 1);
             let single_run = quorumscope(&[&sweep[..], &["--seeds", &seeds, "--json"]].concat());
@@ -88,7 +95,7 @@ fn keep_going_counts_violations_per_property() {
             single_run["broken"].as_array().is_some_and(|list| list.iter().any(|other| other["property"] == *name))
         };
         let seeds: Vec<u64> = (0..8).filter(|seed| violates(*seed)).collect();
-        assert_eq!((runs, first), (Some(seeds.len() as u64), seeds.first().copied()), "{name}");
+        assert_eq!((runs, first_seed), (Some(seeds.len() as u64), seeds.first().copied()), "{name}");
     }
     assert!(report["broken"].as_array().is_some_and(|list| list.len() >= 2), "{report}");
 }
@@ -104,7 +111,9 @@ fn documented_byzantine_example_violates_agreement() {
     let report: Value = serde_json::from_slice(&output.stdout).expect("JSON");
     let detail = report["first_failure"]["violations"][0]["detail"].as_str().expect("the violation has a detail");
     let decided: Vec<&str> = detail.split(" decided ").skip(1).filter_map(|rest| rest.split(" (").next()).collect();
-    assert!(matches!(decided.as_slice(), [one, other] if one != other && one.starts_with('c')), "{detail}");
+    let [first_request, second_request] = decided[..] else { panic!("{detail}") };
+    assert!(first_request != second_request && first_request.starts_with('c'), "{detail}");
+
     // At the link's cursor, the page shows the conflicting entries of two honest nodes.
     let (_, link) = report["first_failure"]["replay"].as_str().and_then(|link| link.split_once('#')).expect("a link");
     let link = share::decode(link).expect("the input is readable");

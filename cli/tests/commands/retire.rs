@@ -8,13 +8,13 @@ use quorumscope_core::types::{LogIndex, NodeId, Term, WallTime};
 use quorumscope_server::backup;
 use quorumscope_server::config::ProtocolKind;
 
-use super::{expect_error, quorumscope, test_dir, text};
+use super::{expect_error, lossy_text, quorumscope, test_dir};
 
 #[track_caller]
-fn succeed(arguments: &[&str]) -> String {
+fn expect_success(arguments: &[&str]) -> String {
     let output = quorumscope(arguments);
     assert!(output.status.success(), "{output:?}");
-    text(&output.stdout)
+    lossy_text(&output.stdout)
 }
 
 /// A backup gives the survivors a state without running them.
@@ -35,23 +35,34 @@ fn empty_backup() -> Vec<u8> {
 fn paxos_survivors_exchange_vote_files() {
     let root = test_dir("retire");
     let path = |name: &str| root.join(name).display().to_string();
-    let seed = path("seed");
-    std::fs::write(&seed, empty_backup()).expect("the directory is writable");
-    succeed(&["config", "generate", "--dir", &path("old"), "--protocol", "paxos", "--nodes", "4", "--backup", &seed]);
+    let initial_backup = path("seed");
+    std::fs::write(&initial_backup, empty_backup()).expect("the directory is writable");
+    expect_success(&[
+        "config",
+        "generate",
+        "--dir",
+        &path("old"),
+        "--protocol",
+        "paxos",
+        "--nodes",
+        "4",
+        "--backup",
+        &initial_backup,
+    ]);
     for node in ["n1", "n2"] {
         let config = path(&format!("old/{node}/node.toml"));
-        succeed(&["node", "--config", &config, "--restore", &seed]);
-        let printed = succeed(&["node", "--config", &config, "--retire", &path(node), "--lost", "n3,n4"]);
+        expect_success(&["node", "--config", &config, "--restore", &initial_backup]);
+        let printed = expect_success(&["node", "--config", &config, "--retire", &path(node), "--lost", "n3,n4"]);
         assert!(printed.contains(&format!("{node}.votes")) && printed.contains("--votes"), "{printed}");
     }
 
     let config = path("old/n1/node.toml");
     std::fs::remove_file(path("n1")).expect("the backup exists");
-    succeed(&["node", "--config", &config, "--retire", &path("n1"), "--lost", "n3,n4"]);
+    expect_success(&["node", "--config", &config, "--retire", &path("n1"), "--lost", "n3,n4"]);
 
-    let combined = path("combined");
-    let retire = ["node", "--config", &config, "--retire", &combined, "--lost", "n3,n4", "--votes"];
-    assert!(expect_error(&[&retire[..], &[&seed]].concat()).contains("is corrupt"));
-    assert!(succeed(&[&retire[..], &[&path("n2.votes")]].concat()).contains("Restore this backup"));
-    succeed(&["config", "generate", "--dir", &path("new"), "--protocol", "paxos", "--backup", &combined]);
+    let combined_backup = path("combined");
+    let retire_arguments = ["node", "--config", &config, "--retire", &combined_backup, "--lost", "n3,n4", "--votes"];
+    assert!(expect_error(&[&retire_arguments[..], &[&initial_backup]].concat()).contains("is corrupt"));
+    assert!(expect_success(&[&retire_arguments[..], &[&path("n2.votes")]].concat()).contains("Restore this backup"));
+    expect_success(&["config", "generate", "--dir", &path("new"), "--protocol", "paxos", "--backup", &combined_backup]);
 }

@@ -3,19 +3,19 @@
 use std::fs;
 use std::process::Command;
 
-use super::{expect_error, quorumscope, test_dir, text};
+use super::{expect_error, lossy_text, quorumscope, test_dir};
 
 /// Returns the output of `run`, after checking its exit code and its length.
 #[track_caller]
-fn run(arguments: &[&str], code: i32) -> String {
+fn run_summary(arguments: &[&str], expected_code: i32) -> String {
     let output = quorumscope(&[&["run"], arguments].concat());
-    let printed = text(&output.stdout);
-    assert_eq!(output.status.code(), Some(code), "{printed}{}", text(&output.stderr));
+    let printed = lossy_text(&output.stdout);
+    assert_eq!(output.status.code(), Some(expected_code), "{printed}{}", lossy_text(&output.stderr));
     assert!(printed.lines().count() <= 15, "{printed}");
     printed
 }
 
-fn scenario_file(name: &str, toml: &str) -> String {
+fn write_scenario(name: &str, toml: &str) -> String {
     let path = test_dir(name).join("scenario.toml");
     fs::write(&path, toml).expect("the file is writable");
     path.display().to_string()
@@ -24,10 +24,10 @@ fn scenario_file(name: &str, toml: &str) -> String {
 #[test]
 fn summary_names_the_successor_under_every_protocol() {
     for protocol in ["raft", "paxos", "pbft", "hotstuff", "hybrid"] {
-        let printed = run(&["leader-crash", "--protocol", protocol, "--nodes", "4"], 0);
+        let printed = run_summary(&["leader-crash", "--protocol", protocol, "--nodes", "4"], 0);
         assert!(printed.contains(&format!("{protocol}, 4 nodes")), "{printed}");
-        let (before, after) = printed.split_once(" crashed\n").expect(&printed);
-        for part in [before, after] {
+        let (before_crash, after_crash) = printed.split_once(" crashed\n").expect(&printed);
+        for part in [before_crash, after_crash] {
             assert!(part.contains(" leads ") || part.contains(" became leader "), "{printed}");
         }
     }
@@ -37,8 +37,8 @@ fn summary_names_the_successor_under_every_protocol() {
 fn many_requests_and_failures_do_not_hide_a_crash() {
     let head = "protocol = 'raft'\nnodes = 3\nuntil = '3s'\n[[client]]\noperations = 40\n\
                 [[step]]\nat = '2900ms'\ncrash = 'n2'\n";
-    let path = scenario_file("busy", &(head.to_owned() + &"[[expect]]\nat = '1s'\nleaders = 2\n".repeat(20)));
-    let printed = run(&[&path, "--nodes", "5"], 1);
+    let path = write_scenario("busy", &(head.to_owned() + &"[[expect]]\nat = '1s'\nleaders = 2\n".repeat(20)));
+    let printed = run_summary(&[&path, "--nodes", "5"], 1);
     assert!(printed.lines().nth(1).is_some_and(|line| line.starts_with("FAILED")), "{printed}");
     for part in ["and 16 more", "2900 ms  n2 crashed", "more not shown", " --nodes 5\n"] {
         assert!(printed.contains(part), "{part}: {printed}");
@@ -47,7 +47,7 @@ fn many_requests_and_failures_do_not_hide_a_crash() {
 
 #[test]
 fn overrides_report_what_does_not_fit() {
-    let printed = run(&["leader-election", "--protocol", "paxos"], 0);
+    let printed = run_summary(&["leader-election", "--protocol", "paxos"], 0);
     assert!(printed.contains("without 1 expectation and the protocol settings"), "{printed}");
     assert!(expect_error(&["run", "snapshot", "--nodes", "1"]).contains("it needs at least 3 nodes"));
     assert!(expect_error(&["run", "pbft-two-liars", "--protocol", "raft"]).contains("cannot run under Raft"));
@@ -64,7 +64,7 @@ fn summary_tells_the_point_of_a_scenario() {
         ("pbft-two-liars", "“Agreement” was violated"),
         ("hybrid-convicted", "is back in two-round mode"),
     ] {
-        let printed = run(&[scenario], 0);
+        let printed = run_summary(&[scenario], 0);
         assert_eq!(printed.matches(part).count(), 1, "{part}: {printed}");
     }
 }
@@ -72,7 +72,7 @@ fn summary_tells_the_point_of_a_scenario() {
 /// The client's only attempt goes to the crashed leader.
 #[test]
 fn client_that_gives_up_is_not_a_liveness_failure() {
-    let printed = run(&["paxos-chosen-unknown", "--protocol", "raft"], 0);
+    let printed = run_summary(&["paxos-chosen-unknown", "--protocol", "raft"], 0);
     assert!(printed.contains("progress not checked: every client has a limit"), "{printed}");
 }
 
@@ -94,8 +94,8 @@ fn expecting_liveness_requires_recovery() {
         ]
         expect = [{ at = "4s", live = true }]
     "#;
-    let output = quorumscope(&["run", &scenario_file("expects-live", toml)]);
-    let printed = text(&output.stdout);
+    let output = quorumscope(&["run", &write_scenario("expects-live", toml)]);
+    let printed = lossy_text(&output.stdout);
     assert!(printed.contains("FAILED  The property “Terms settle”"), "{printed}");
     assert_eq!(output.status.code(), Some(1), "{printed}");
 }
@@ -103,7 +103,7 @@ fn expecting_liveness_requires_recovery() {
 #[test]
 fn trace_with_a_skipped_step_replays() {
     let trace = test_dir("skipped").join("run.qs-trace").display().to_string();
-    let printed = run(&["quorum-loss", "--nodes", "1", "--trace", &trace], 0);
+    let printed = run_summary(&["quorum-loss", "--nodes", "1", "--trace", &trace], 0);
     assert!(printed.contains("skipped step "), "{printed}");
     assert!(quorumscope(&["trace", "verify", &trace]).status.success());
 }
@@ -114,16 +114,16 @@ fn tutorial_works_in_an_empty_directory() {
     let dir = test_dir("tutorial");
     let mut printed = String::new();
     for block in include_str!("../../../docs/tutorials/command-line.md").split("```").skip(1).step_by(2) {
-        let (language, code) = block.split_once('\n').expect("a code block");
+        let (language, expected_code) = block.split_once('\n').expect("a code block");
         if language != "sh" {
-            assert!(printed.contains(code), "{code}\nis not in\n{printed}");
+            assert!(printed.contains(expected_code), "{expected_code}\nis not in\n{printed}");
             continue;
         }
-        for line in code.lines() {
+        for line in expected_code.lines() {
             let arguments = line.strip_prefix("quorumscope ").expect("an installed command").split(' ');
             let output = Command::new(env!("CARGO_BIN_EXE_quorumscope")).args(arguments).current_dir(&dir).output();
             let output = output.expect("the binary starts");
-            printed = text(&output.stdout);
+            printed = lossy_text(&output.stdout);
             let finds_failure = line.contains(" explore ");
             assert_eq!(output.status.code(), Some(finds_failure.into()), "{line}: {output:?}");
             assert_eq!(printed.starts_with("FAILED"), finds_failure, "{printed}");

@@ -7,48 +7,52 @@ use quorumscope_core::types::{NodeId, Time};
 use quorumscope_lab::scenario::{Run, Scenario};
 use quorumscope_lab::trace::{self, Header};
 
-use super::{expect_error, quorumscope, shipped, test_dir, text};
+use super::{expect_error, lossy_text, quorumscope, shipped_scenario, test_dir};
 
 #[test]
 fn trace_is_written_shown_and_verified() {
     let dir = test_dir("trace");
     let trace = dir.join("run.jsonl").display().to_string();
-    let output = quorumscope(&["run", &shipped("leader-lost.toml"), "--trace", &trace]);
-    assert_eq!(output.status.code(), Some(0), "{}", text(&output.stderr));
+    let output = quorumscope(&["run", &shipped_scenario("leader-lost.toml"), "--trace", &trace]);
+    assert_eq!(output.status.code(), Some(0), "{}", lossy_text(&output.stderr));
     assert_eq!(fs::read_dir(&dir).expect("the directory").count(), 1, "no temporary file remains");
     let verified = quorumscope(&["trace", "verify", &trace]);
-    assert_eq!(verified.status.code(), Some(0), "{}", text(&verified.stderr));
-    assert!(text(&verified.stdout).contains("replays with the same digest"));
-    let sealed = fs::read_to_string(&trace).expect("the trace");
-    let unsealed = dir.join("unsealed.jsonl");
-    let header = sealed.lines().next().and_then(|header| header.split_once(",\"records\"")).expect("a seal").0;
-    let rest = sealed.split_once('\n').expect("records").1.replacen("\"mono\":1", "\"mono\":2", 1);
-    fs::write(&unsealed, format!("{header}}}\n{rest}")).expect("the file is writable");
-    let verified = quorumscope(&["trace", "verify", &unsealed.display().to_string()]);
-    assert_eq!(verified.status.code(), Some(1), "a changed record: {}", text(&verified.stdout));
+    assert_eq!(verified.status.code(), Some(0), "{}", lossy_text(&verified.stderr));
+    assert!(lossy_text(&verified.stdout).contains("replays with the same digest"));
+
+    // Without the seal in its header, a changed record is still found by the replay.
+    let sealed_text = fs::read_to_string(&trace).expect("the trace");
+    let unsealed_file = dir.join("unsealed.jsonl");
+    let (header_line, records) = sealed_text.split_once('\n').expect("records");
+    let (header, _seal) = header_line.split_once(",\"records\"").expect("a seal");
+    let altered_records = records.replacen("\"mono\":1", "\"mono\":2", 1);
+    fs::write(&unsealed_file, format!("{header}}}\n{altered_records}")).expect("the file is writable");
+    let verified = quorumscope(&["trace", "verify", &unsealed_file.display().to_string()]);
+    assert_eq!(verified.status.code(), Some(1), "a changed record: {}", lossy_text(&verified.stdout));
     let shown = quorumscope(&["trace", "show", &trace]);
     assert_eq!(shown.status.code(), Some(0));
-    assert!(text(&shown.stdout).lines().count() > 10);
+    assert!(lossy_text(&shown.stdout).lines().count() > 10);
 
-    let whole = fs::read_to_string(&trace).expect("the trace");
-    let broken = dir.join("broken.jsonl");
-    let mut lines: Vec<&str> = whole.lines().collect();
-    let half = &lines[6][..lines[6].len() / 2];
-    lines[6] = half;
-    fs::write(&broken, lines.join("\n")).expect("the file is writable");
-    let line = expect_error(&["trace", "verify", &broken.display().to_string()]);
+    // A truncated line, a truncated file, an empty file and a missing file are invalid input.
+    let intact_text = fs::read_to_string(&trace).expect("the trace");
+    let corrupt_file = dir.join("broken.jsonl");
+    let mut lines: Vec<&str> = intact_text.lines().collect();
+    let half_line = &lines[6][..lines[6].len() / 2];
+    lines[6] = half_line;
+    fs::write(&corrupt_file, lines.join("\n")).expect("the file is writable");
+    let line = expect_error(&["trace", "verify", &corrupt_file.display().to_string()]);
     assert!(line.contains("line 7"), "{line}");
-    fs::write(&broken, &whole[..whole.len() / 2]).expect("the file is writable");
-    expect_error(&["trace", "show", &broken.display().to_string()]);
-    fs::write(&broken, "").expect("the file is writable");
-    expect_error(&["trace", "verify", &broken.display().to_string()]);
+    fs::write(&corrupt_file, &intact_text[..intact_text.len() / 2]).expect("the file is writable");
+    expect_error(&["trace", "show", &corrupt_file.display().to_string()]);
+    fs::write(&corrupt_file, "").expect("the file is writable");
+    expect_error(&["trace", "verify", &corrupt_file.display().to_string()]);
     expect_error(&["trace", "verify", "/nonexistent/trace.jsonl"]);
 }
 
 /// A trace that the page saves has no digest, and covers only the part of the run that it has computed.
 #[test]
 fn verify_compares_records_without_digest() {
-    let scenario = fs::read_to_string(shipped("leader-lost.toml")).expect("the scenario");
+    let scenario = fs::read_to_string(shipped_scenario("leader-lost.toml")).expect("the scenario");
     let mut run = Run::new(&Scenario::from_toml(&scenario).expect("the input is readable")).expect("valid scenario");
     run.run_until(Time(1_000_000));
     run.command(Command::Crash(NodeId(1))).expect("the node can crash");
@@ -62,7 +66,7 @@ fn verify_compares_records_without_digest() {
         let header = Header { scenario: Some(scenario), ..Header::recording("raft", "A run") };
         fs::write(&path, trace::write(header, records)).expect("the file is writable");
         let output = quorumscope(&["trace", "verify", &path.display().to_string()]);
-        (output.status.code(), text(&output.stdout))
+        (output.status.code(), lossy_text(&output.stdout))
     };
     for records in [&records, &after_gap] {
         let (code, report_text) = verify(run.scenario().to_toml(), records);
@@ -75,32 +79,40 @@ fn verify_compares_records_without_digest() {
 #[test]
 fn trace_show_applies_filters_and_options() {
     let trace = test_dir("shown").join("run.jsonl").display().to_string();
-    assert!(quorumscope(&["run", &shipped("leader-lost.toml"), "--trace", &trace]).status.success());
+    assert!(quorumscope(&["run", &shipped_scenario("leader-lost.toml"), "--trace", &trace]).status.success());
     let show = |options: &[&str]| {
         let output = quorumscope(&[&["trace", "show", &trace], options].concat());
-        assert_eq!(output.status.code(), Some(0), "{}", text(&output.stderr));
-        text(&output.stdout)
+        assert_eq!(output.status.code(), Some(0), "{}", lossy_text(&output.stderr));
+        lossy_text(&output.stdout)
     };
-    let plain = show(&[]);
-    assert!(!plain.contains("reached") && !plain.contains("[Raft"));
+    let default_output = show(&[]);
+    assert!(!default_output.contains("reached") && !default_output.contains("[Raft"));
     let votes = show(&["--kind", "request-vote", "--node", "n2", "--reasons"]);
     assert!(votes.contains("RequestVote") && votes.contains(" reached n"), "{votes}");
     assert!(votes.contains("voted for") && votes.contains("[Raft §5.2"), "the votes and their reasons: {votes}");
     assert!(!votes.contains("AppendEntries"), "{votes}");
     let arrivals = show(&["--arrivals", "--until", "500ms"]);
     assert!(arrivals.contains(" reached n") && arrivals.contains(" reached c1") && !arrivals.contains(" n0"));
-    let is_late =
-        |line: &str| line.split_whitespace().next().and_then(|at| at.parse().ok()).is_none_or(|at: f64| at > 500.0);
+    let is_late = |line: &str| {
+        line.split_whitespace()
+            .next()
+            .and_then(|time_ms| time_ms.parse().ok())
+            .is_none_or(|time_ms: f64| time_ms > 500.0)
+    };
     assert!(!arrivals.lines().any(is_late), "{arrivals}");
+
+    // Invalid filters are errors.
     let line = expect_error(&["trace", "show", &trace, "--kind", "hartbeat"]);
     assert!(line.contains("--kind") && line.contains("did you mean \"heartbeat\"?"), "{line}");
     assert!(expect_error(&["trace", "show", &trace, "--node", "two"]).contains("--node"));
     let line = expect_error(&["trace", "show", &trace, "--node", "n1", "--node", "n9"]);
     assert!(line.contains("--node n9: ") && line.contains("no such node; its nodes: n1, n2, n3, n4, n5"), "{line}");
-    for nothing in [&["--kind", "prepare"][..], &["--from", "9s"], &["--from", "2s", "--until", "1s"]] {
-        let output = quorumscope(&[&["trace", "show", &trace], nothing].concat());
-        let report_text = text(&output.stdout);
-        let printed = text(&output.stderr);
+
+    // A filter that matches nothing describes what the trace contains.
+    for empty_filter in [&["--kind", "prepare"][..], &["--from", "9s"], &["--from", "2s", "--until", "1s"]] {
+        let output = quorumscope(&[&["trace", "show", &trace], empty_filter].concat());
+        let report_text = lossy_text(&output.stdout);
+        let printed = lossy_text(&output.stderr);
         assert!(output.status.success() && report_text.is_empty(), "{report_text}");
         assert!(printed.contains("nothing to show: ") && printed.contains(" covers 0 to 39"), "{printed}");
         assert!(printed.contains("message kinds: pre-vote, ") && !printed.contains("prepare"), "{printed}");
@@ -110,8 +122,8 @@ fn trace_show_applies_filters_and_options() {
 #[test]
 fn reasons_do_not_repeat_the_event() {
     let trace = test_dir("reasons").join("run.jsonl").display().to_string();
-    assert!(quorumscope(&["run", &shipped("leader-lost.toml"), "--trace", &trace]).status.success());
-    let shown = text(&quorumscope(&["trace", "show", &trace, "--reasons"]).stdout);
+    assert!(quorumscope(&["run", &shipped_scenario("leader-lost.toml"), "--trace", &trace]).status.success());
+    let shown = lossy_text(&quorumscope(&["trace", "show", &trace, "--reasons"]).stdout);
     let vote = shown.lines().find(|line| line.contains(" voted for ")).expect("a node votes");
     assert!(vote.contains(": both logs are empty, so "), "the line gives the deciding values: {vote}");
     let lines: Vec<&str> = shown.lines().collect();
@@ -124,12 +136,12 @@ fn reasons_do_not_repeat_the_event() {
 #[test]
 fn stalled_cluster_and_lost_disk_are_explained() {
     let trace = test_dir("new-disk").join("run.jsonl").display().to_string();
-    let output = quorumscope(&["run", &shipped("new-disk.toml"), "--trace", &trace]);
-    let printed = text(&output.stdout);
+    let output = quorumscope(&["run", &shipped_scenario("new-disk.toml"), "--trace", &trace]);
+    let printed = lossy_text(&output.stdout);
     assert!(printed.contains("stalled at the end: A decision needs 2 of 3 voters, and 1 can take part."), "{printed}");
     assert!(printed.contains("progress not checked: "), "{printed}");
     assert!(printed.contains("New disk, so no vote: n"), "{printed}");
-    let shown = text(&quorumscope(&["trace", "show", &trace, "--reasons"]).stdout);
+    let shown = lossy_text(&quorumscope(&["trace", "show", &trace, "--reasons"]).stdout);
     assert_eq!(shown.matches("started with a new disk. It has lost its earlier votes").count(), 2, "{shown}");
     assert!(shown.contains("add a new node in its place"), "{shown}");
     assert!(!shown.contains("restarted from its store"), "{shown}");
@@ -138,16 +150,16 @@ fn stalled_cluster_and_lost_disk_are_explained() {
 #[test]
 fn failed_trace_write_leaves_no_file() {
     let missing = test_dir("missing").join("no/such/dir/run.jsonl").display().to_string();
-    let line = expect_error(&["run", &shipped("first-election.toml"), "--trace", &missing]);
+    let line = expect_error(&["run", &shipped_scenario("first-election.toml"), "--trace", &missing]);
     assert!(line.contains("parent directory does not exist"), "{line}");
 }
 
 #[test]
 fn trace_and_scenario_files_are_distinguished() {
     let trace = test_dir("apart").join("run.qs-trace").display().to_string();
-    assert!(quorumscope(&["run", &shipped("first-election.toml"), "--trace", &trace]).status.success());
+    assert!(quorumscope(&["run", &shipped_scenario("first-election.toml"), "--trace", &trace]).status.success());
     assert!(expect_error(&["run", &trace]).contains("is a trace: print it with quorumscope trace show "));
-    let line = expect_error(&["trace", "show", &shipped("first-election.toml")]);
+    let line = expect_error(&["trace", "show", &shipped_scenario("first-election.toml")]);
     assert!(line.contains("is a scenario: quorumscope run "), "{line}");
 }
 
@@ -160,10 +172,10 @@ fn trace_write_follows_symlink() {
     let target = dir.join("there");
     std::os::unix::fs::symlink(&target, &link).expect("a link");
     let name = link.display().to_string();
-    assert!(quorumscope(&["run", &shipped("first-election.toml"), "--trace", &name]).status.success());
+    assert!(quorumscope(&["run", &shipped_scenario("first-election.toml"), "--trace", &name]).status.success());
     assert!(fs::symlink_metadata(&link).expect("the link").is_symlink());
     assert!(fs::read_to_string(&target).expect("the trace").starts_with("{\"quorumscope_trace\""));
-    let line = expect_error(&["run", &shipped("first-election.toml"), "--trace", &dir.display().to_string()]);
+    let line = expect_error(&["run", &shipped_scenario("first-election.toml"), "--trace", &dir.display().to_string()]);
     assert!(line.contains("is a directory; expected a file"), "{line}");
 }
 
@@ -172,11 +184,11 @@ fn trace_write_follows_symlink() {
 fn trace_to_device_names_unusable_temporary_directory() {
     let missing = test_dir("no-temporary").join("missing").display().to_string();
     let output = std::process::Command::new(env!("CARGO_BIN_EXE_quorumscope"))
-        .args(["run", &shipped("first-election.toml"), "--trace", "/dev/null"])
+        .args(["run", &shipped_scenario("first-election.toml"), "--trace", "/dev/null"])
         .env("TMPDIR", &missing)
         .output()
         .expect("the binary starts");
-    let line = text(&output.stderr);
+    let line = lossy_text(&output.stderr);
     assert_eq!(output.status.code(), Some(3), "{line}");
     assert!(line.contains(&format!("cannot buffer the trace in {missing}")), "{line}");
 }

@@ -2,13 +2,13 @@
 
 use std::fs;
 
-use super::{expect_error, quorumscope, test_dir, text};
+use super::{expect_error, lossy_text, quorumscope, test_dir};
 
-fn sample(name: &str) -> String {
+fn sample_path(name: &str) -> String {
     format!("{}/../tests/samples/{name}", env!("CARGO_MANIFEST_DIR"))
 }
 
-fn file(name: &str, content: impl AsRef<[u8]>) -> String {
+fn write_file(name: &str, content: impl AsRef<[u8]>) -> String {
     let path = test_dir(&format!("verdict-{name}")).join(name);
     fs::write(&path, content).unwrap();
     path.display().to_string()
@@ -16,78 +16,93 @@ fn file(name: &str, content: impl AsRef<[u8]>) -> String {
 
 #[test]
 fn first_line_and_exit_code_give_verdict() {
-    let itf = fs::read_to_string(sample("pasted/counterexample.itf.json")).unwrap();
-    let status = |name, meta| file(name, itf.replace(r#""status": "violation""#, meta));
+    let itf = fs::read_to_string(sample_path("pasted/counterexample.itf.json")).unwrap();
+    let itf_with_status = |name, meta| write_file(name, itf.replace(r#""status": "violation""#, meta));
     let apalache = r#""description": "Created by Apalache""#;
     let json = r#"[{"process": 0, "type": "invoke", "value": [["append", 1, 2], ["r", 1, null]]}]"#;
     let counterexample = "This is a counterexample: the model checker found a violation";
     let unchecked = "Undecided: linearizability. The history was not checked";
-    for (path, code, start) in [
-        (sample("pasted/unchecked.edn"), 4, unchecked),
-        (sample("pasted/refused-txn.edn"), 4, unchecked),
-        (file("txn.json", json), 4, unchecked),
-        (sample("jepsen-etcd-register.edn"), 0, "Holds: linearizability."),
-        (sample("porcupine-data.json"), 1, "Violated: linearizability."),
-        (sample("pasted/counterexample.itf.json"), 1, counterexample),
-        (sample("tlc-lasso.json"), 1, counterexample),
-        (status("violation1.itf.json", apalache), 1, counterexample),
-        (status("example1.itf.json", apalache), 4, "Undecided: the model's property. The file does not say whether"),
-        (status("ok.itf.json", r#""status": "ok""#), 0, "Holds: election safety, the model's property."),
-        (status("failed.itf.json", r#""status": "failed""#), 1, counterexample),
-        (status("passed.itf.json", r#""status": "passed""#), 0, "Holds: "),
-        (status("observed.itf.json", r#""status": "observed""#), 0, "Holds: "),
-        (status("odd.itf.json", r#""status": "odd""#), 4, "Undecided: the model's property. The status \"odd\""),
-        (sample("quint-two-leaders.itf.json"), 1, "This is a counterexample. Violated: election safety."),
-        (sample("etcd-raft-state-trace.ndjson"), 0, "Holds: "),
-        (sample("otlp-rust-http.json"), 0, "No check applies"),
+    for (path, expected_code, expected_start) in [
+        (sample_path("pasted/unchecked.edn"), 4, unchecked),
+        (sample_path("pasted/refused-txn.edn"), 4, unchecked),
+        (write_file("txn.json", json), 4, unchecked),
+        (sample_path("jepsen-etcd-register.edn"), 0, "Holds: linearizability."),
+        (sample_path("porcupine-data.json"), 1, "Violated: linearizability."),
+        (sample_path("pasted/counterexample.itf.json"), 1, counterexample),
+        (sample_path("tlc-lasso.json"), 1, counterexample),
+        (itf_with_status("violation1.itf.json", apalache), 1, counterexample),
+        (
+            itf_with_status("example1.itf.json", apalache),
+            4,
+            "Undecided: the model's property. The file does not say whether",
+        ),
+        (itf_with_status("ok.itf.json", r#""status": "ok""#), 0, "Holds: election safety, the model's property."),
+        (itf_with_status("failed.itf.json", r#""status": "failed""#), 1, counterexample),
+        (itf_with_status("passed.itf.json", r#""status": "passed""#), 0, "Holds: "),
+        (itf_with_status("observed.itf.json", r#""status": "observed""#), 0, "Holds: "),
+        (
+            itf_with_status("odd.itf.json", r#""status": "odd""#),
+            4,
+            "Undecided: the model's property. The status \"odd\"",
+        ),
+        (sample_path("quint-two-leaders.itf.json"), 1, "This is a counterexample. Violated: election safety."),
+        (sample_path("etcd-raft-state-trace.ndjson"), 0, "Holds: "),
+        (sample_path("otlp-rust-http.json"), 0, "No check applies"),
     ] {
         let output = quorumscope(&["analyze", &path]);
-        let report_text = text(&output.stdout);
-        assert!(report_text.starts_with(start) && output.status.code() == Some(code), "{path}: {output:?}");
+        let report_text = lossy_text(&output.stdout);
+        assert!(
+            report_text.starts_with(expected_start) && output.status.code() == Some(expected_code),
+            "{path}: {output:?}"
+        );
     }
 }
 
 #[test]
 fn report_prints_violation_before_tables() {
     for name in ["tlc-two-leaders.json", "tlc-lasso.json", "porcupine-data.json"] {
-        let report = text(&quorumscope(&["analyze", "--report", &sample(name)]).stdout);
+        let report = lossy_text(&quorumscope(&["analyze", "--report", &sample_path(name)]).stdout);
         assert!(report.find(" failed").unwrap() < report.find("\n| ").unwrap_or(usize::MAX), "{report}");
     }
 }
 
 #[test]
 fn unsupported_file_error_gives_format_and_remedy() {
-    for (path, kind, step) in [
-        (sample("pasted/refused-tlc.txt"), "TLC's text", "-dumpTrace json"),
-        (sample("pasted/federation-leader.toml"), "a federation", "quorumscope federation run"),
-        (file("quint", "An example execution:\n\n[State 0] { x: 1 }\n"), "Quint's text", "--out-itf"),
-        (file("apalache", "---- MODULE counterexample ----\nState0 == x = 1\n"), "Apalache", ".itf.json"),
-        (file("results", "{:perf {:valid? true},\n :valid? false}\n"), "result of a Jepsen test", "history.edn"),
-        (file("no-f", "{:process 0, :type :invoke, :value 3}\n"), "Jepsen history", ":f is missing"),
-        (file("no-process", "{:type :invoke, :f :read}\n"), "Jepsen history", ":process is missing"),
-        (file("no-calls", "{:process 0, :type :ok, :f :read, :value 3}\n"), "no :invoke", "the complete history"),
-        (file("status", "| ENDPOINT | ID | IS LEADER | RAFT TERM |\n"), "etcdctl", "quorumscope watch etcd"),
-        (file("metrics", "# TYPE etcd_server_has_leader gauge\netcd_server_has_leader 0\n"), "metrics", "the log"),
-        (file("zip", b"PK\x03\x04\0\0"), "zip archive", "unpack"),
-        (file("journal", b"LPKSHHRH\0\0"), "journal", "journalctl"),
+    for (path, format_name, remedy) in [
+        (sample_path("pasted/refused-tlc.txt"), "TLC's text", "-dumpTrace json"),
+        (sample_path("pasted/federation-leader.toml"), "a federation", "quorumscope federation run"),
+        (write_file("quint", "An example execution:\n\n[State 0] { x: 1 }\n"), "Quint's text", "--out-itf"),
+        (write_file("apalache", "---- MODULE counterexample ----\nState0 == x = 1\n"), "Apalache", ".itf.json"),
+        (write_file("results", "{:perf {:valid? true},\n :valid? false}\n"), "result of a Jepsen test", "history.edn"),
+        (write_file("no-f", "{:process 0, :type :invoke, :value 3}\n"), "Jepsen history", ":f is missing"),
+        (write_file("no-process", "{:type :invoke, :f :read}\n"), "Jepsen history", ":process is missing"),
+        (write_file("no-calls", "{:process 0, :type :ok, :f :read, :value 3}\n"), "no :invoke", "the complete history"),
+        (write_file("status", "| ENDPOINT | ID | IS LEADER | RAFT TERM |\n"), "etcdctl", "quorumscope watch etcd"),
+        (
+            write_file("metrics", "# TYPE etcd_server_has_leader gauge\netcd_server_has_leader 0\n"),
+            "metrics",
+            "the log",
+        ),
+        (write_file("zip", b"PK\x03\x04\0\0"), "zip archive", "unpack"),
+        (write_file("journal", b"LPKSHHRH\0\0"), "journal", "journalctl"),
     ] {
         let line = expect_error(&["analyze", &path]);
-        assert!(line.contains(kind) && line.contains(step), "{line}");
+        assert!(line.contains(format_name) && line.contains(remedy), "{line}");
     }
 }
 
 #[test]
 fn ccf_script_with_default_pre_vote_passes() {
-    let converted = quorumscope(&["trace", "convert", &sample("pasted/ccf-pre-vote"), "--format", "scenario"]);
-    assert!(text(&converted.stderr).contains("it depends on pre-votes"), "{converted:?}");
-    let output = quorumscope(&["run", &file("ccf.toml", converted.stdout)]);
-    assert_eq!(output.status.code(), Some(0), "{}", text(&output.stdout));
+    let converted = quorumscope(&["trace", "convert", &sample_path("pasted/ccf-pre-vote"), "--format", "scenario"]);
+    assert!(lossy_text(&converted.stderr).contains("it depends on pre-votes"), "{converted:?}");
+    let output = quorumscope(&["run", &write_file("ccf.toml", converted.stdout)]);
+    assert_eq!(output.status.code(), Some(0), "{}", lossy_text(&output.stdout));
 }
 
 #[test]
 fn federation_survives_leader_crash_during_migration() {
-    let output = quorumscope(&["federation", "run", &sample("pasted/federation-leader.toml")]);
-    let report_text = text(&output.stdout);
+    let output = quorumscope(&["federation", "run", &sample_path("pasted/federation-leader.toml")]);
+    let report_text = lossy_text(&output.stdout);
     assert_eq!(output.status.code(), Some(0), "{output:?}");
     assert!((1..=3).any(|voter| report_text.contains(&format!("script  n{voter} crashes for 1"))), "{report_text}");
 }
@@ -96,8 +111,8 @@ fn federation_survives_leader_crash_during_migration() {
 fn unchecked_expectation_exits_with_4() {
     let scenario = "protocol = 'raft'\nnodes = 3\nuntil = '1s'\n\
                     expect = [{ at = '1s', invariant = 'liveness-after-calm' }]";
-    let output = quorumscope(&["run", &file("unchecked.toml", scenario)]);
-    let report_text = text(&output.stdout);
+    let output = quorumscope(&["run", &write_file("unchecked.toml", scenario)]);
+    let report_text = lossy_text(&output.stdout);
     assert_eq!(output.status.code(), Some(4), "{output:?}");
     assert!(report_text.contains("(not checked: ") && report_text.contains("; safety held"), "{report_text}");
 }
@@ -105,8 +120,8 @@ fn unchecked_expectation_exits_with_4() {
 #[test]
 fn sweep_that_never_checks_its_property_exits_with_4() {
     let sweep = ["explore", "--protocol", "raft", "--seeds", "1", "--faults", "none", "--property"];
-    for (property, code) in [("edge-state", 4), ("linearizability", 0), ("requests-complete", 0)] {
+    for (property, expected_code) in [("edge-state", 4), ("linearizability", 0), ("requests-complete", 0)] {
         let output = quorumscope(&[&sweep[..], &[property]].concat());
-        assert_eq!(output.status.code(), Some(code), "{property}: {output:?}");
+        assert_eq!(output.status.code(), Some(expected_code), "{property}: {output:?}");
     }
 }

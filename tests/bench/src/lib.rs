@@ -175,13 +175,13 @@ impl Tally {
     /// Decodes the output of [`Self::encode`]. Returns `None` unless `bytes` is 16 bytes long.
     #[must_use]
     pub fn decode(bytes: &[u8]) -> Option<Self> {
-        let both = u128::from_le_bytes(bytes.try_into().ok()?);
-        Some(Self { count: (both >> 64) as u64, digest: both as u64 }) // the two halves
+        let packed = u128::from_le_bytes(bytes.try_into().ok()?);
+        Some(Self { count: (packed >> 64) as u64, digest: packed as u64 })
     }
 
     /// The tally of a node that has applied the commands 1 to `count` in order, once each.
     #[must_use]
-    pub fn of(count: u64) -> Self {
+    pub fn expected_after(count: u64) -> Self {
         let mut tally = Self::default();
         for number in 1..=count {
             tally.apply(&number.to_le_bytes());
@@ -196,7 +196,7 @@ pub struct Race {
     cluster: Box<dyn Cluster>,
     commands: Commands,
     compact_every: Option<u64>,
-    compacted: u64,
+    last_compacted_at: u64,
     batch: usize,
 }
 
@@ -209,22 +209,22 @@ impl Race {
             cluster: (contender.elected)(setup),
             commands: Commands::new(setup.payload_bytes),
             compact_every: setup.compact_every,
-            compacted: 0,
+            last_compacted_at: 0,
             batch: setup.batch,
         }
     }
 
     /// Proposes at least `commands` commands in whole batches, and returns the actual number.
     pub fn run(&mut self, commands: usize) -> u64 {
-        let before = self.commands.number;
+        let proposed_before = self.commands.number;
         for _ in 0..commands.div_ceil(self.batch) {
             self.cluster.round(self.batch, &mut self.commands);
-            if self.compact_every.is_some_and(|every| self.commands.number - self.compacted >= every) {
-                self.compacted = self.commands.number;
+            if self.compact_every.is_some_and(|interval| self.commands.number - self.last_compacted_at >= interval) {
+                self.last_compacted_at = self.commands.number;
                 self.cluster.compact();
             }
         }
-        self.commands.number - before
+        self.commands.number - proposed_before
     }
 
     /// Lets all nodes apply the remaining commands.
@@ -233,7 +233,7 @@ impl Race {
     /// Fails if a node has not applied every command exactly once and in order.
     pub fn finish(&mut self) -> Result<(), String> {
         let tallies = self.cluster.finish();
-        let expected = Tally::of(self.commands.number);
+        let expected = Tally::expected_after(self.commands.number);
         for (index, actual) in tallies.iter().enumerate() {
             if *actual != expected {
                 let node = index + 1;
@@ -269,9 +269,9 @@ mod tests {
             }
             tally
         };
-        assert_eq!(tally(&[1, 2, 3]), Tally::of(3));
+        assert_eq!(tally(&[1, 2, 3]), Tally::expected_after(3));
         for wrong in [&[1, 3][..], &[1, 2, 2, 3], &[1, 3, 2]] {
-            assert_ne!(tally(wrong), Tally::of(3));
+            assert_ne!(tally(wrong), Tally::expected_after(3));
         }
     }
 }

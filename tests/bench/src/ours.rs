@@ -11,7 +11,7 @@ use quorumscope_core::types::{ClientId, Digest, NodeId, RequestNumber};
 
 use crate::{Cluster, Commands, Setup, Tally};
 
-struct Ours {
+struct QuorumscopeCluster {
     cluster: executor::MemoryCluster<Raft, Tally>,
     leader: NodeId,
 }
@@ -21,7 +21,7 @@ const NO_CLIENT: ClientId = ClientId(0);
 
 pub(crate) fn elected(setup: &Setup) -> Box<dyn Cluster> {
     let voters = (1..=setup.nodes).map(NodeId).collect();
-    let threshold = setup.compact_every.map_or(0, |every| u32::try_from(every).unwrap_or(u32::MAX));
+    let threshold = setup.compact_every.map_or(0, |interval| u32::try_from(interval).unwrap_or(u32::MAX));
     let snapshots = SnapshotConfig { threshold, ..SnapshotConfig::default() };
     // Pre-vote and check-quorum are on by default.
     let config = Config { max_entries_per_append: 512, snapshots, ..Config::new(voters, AllOn) };
@@ -29,10 +29,10 @@ pub(crate) fn elected(setup: &Setup) -> Box<dyn Cluster> {
     let mut cluster = executor::MemoryCluster::<Raft, _>::new(&config, &config.voters, &Tally::default());
     cluster.tick().expect("no node stops");
     let leader = cluster.nodes()[0].protocol().leader().expect("the first candidate wins");
-    Box::new(Ours { cluster, leader })
+    Box::new(QuorumscopeCluster { cluster, leader })
 }
 
-impl Cluster for Ours {
+impl Cluster for QuorumscopeCluster {
     fn round(&mut self, batch: usize, commands: &mut Commands) {
         let proposal = |_| Proposal::new(NO_CLIENT, RequestNumber(0), Bytes::copy_from_slice(commands.take()));
         self.cluster.step(self.leader, Input::Propose((0..batch).map(proposal).collect())).expect("no node stops");

@@ -39,8 +39,18 @@ pub struct Series {
     pub name: String,
     /// The vertical offset of the label from that dot, in pixels. Positive is down.
     pub label_offset: f64,
-    /// For each measurement: x, the height of its dot, and the height of the line. All are positive.
-    pub points: Vec<(f64, f64, f64)>,
+    /// One point for each measurement.
+    pub points: Vec<Point>,
+}
+
+/// One measurement. All values are positive.
+pub struct Point {
+    /// The value on the horizontal axis.
+    pub x: f64,
+    /// The value at which the dot is drawn.
+    pub dot_y: f64,
+    /// The value through which the line passes.
+    pub line_y: f64,
 }
 
 /// Maps `value` to the range 0 to 1 on a logarithmic axis from `from` to `to`.
@@ -69,15 +79,18 @@ pub fn draw(description: &str, panels: &[Panel; 2]) -> String {
 fn draw_panel(svg: &mut String, panel: &Panel, frame: Frame) {
     let Frame { left, top, width, height } = frame;
     let x_ticks: Vec<f64> =
-        panel.series.iter().take(1).flat_map(|series| &series.points).map(|point| point.0).collect();
-    let ([first, .., last], [low, .., high]) = (&x_ticks[..], &panel.y_ticks[..]) else { return };
-    let x = |value: f64| left + width * (MARGIN + (1.0 - 2.0 * MARGIN) * log_scale(value, *first, *last));
-    let y = |value: f64| top + height * (1.0 - log_scale(value, *low, *high));
+        panel.series.iter().take(1).flat_map(|series| &series.points).map(|point| point.x).collect();
+    let [x_min, .., x_max] = x_ticks[..] else { return };
+    let [y_min, .., y_max] = panel.y_ticks[..] else { return };
+    let pixel_x = |value: f64| left + width * (MARGIN + (1.0 - 2.0 * MARGIN) * log_scale(value, x_min, x_max));
+    let pixel_y = |value: f64| top + height * (1.0 - log_scale(value, y_min, y_max));
+
+    // The title, the grid with its labels, and the frame.
     let _ = writeln!(svg, "<text x=\"{left}\" y=\"{}\">{}</text>", top - 12.0, panel.title);
     let right = left + width;
     let bottom = top + height;
     for &value in &panel.y_ticks {
-        let position = y(value);
+        let position = pixel_y(value);
         let _ = writeln!(
             svg,
             "<line class=\"grid\" x1=\"{left}\" x2=\"{right}\" y1=\"{position:.1}\" y2=\"{position:.1}\"/>"
@@ -87,25 +100,33 @@ fn draw_panel(svg: &mut String, panel: &Panel, frame: Frame) {
             writeln!(svg, "<text x=\"{}\" y=\"{:.1}\" text-anchor=\"end\">{name}</text>", left - 6.0, position + 4.0);
     }
     let _ = writeln!(svg, "<rect class=\"frame\" x=\"{left}\" y=\"{top}\" width=\"{width}\" height=\"{height}\"/>");
+
+    // Each series has a line, dots and a label.
     for (Series { name, label_offset, points }, colour) in panel.series.iter().zip(COLOURS.into_iter().cycle()) {
         let line: Vec<String> =
-            points.iter().map(|(position, _, line)| format!("{:.1},{:.1}", x(*position), y(*line))).collect();
+            points.iter().map(|point| format!("{:.1},{:.1}", pixel_x(point.x), pixel_y(point.line_y))).collect();
         let _ = writeln!(svg, "<polyline fill=\"none\" stroke=\"{colour}\" points=\"{}\"/>", line.join(" "));
-        for (position, dot, _) in points {
-            let _ =
-                writeln!(svg, "<circle cx=\"{:.1}\" cy=\"{:.1}\" r=\"3.5\" fill=\"{colour}\"/>", x(*position), y(*dot));
+        for point in points {
+            let _ = writeln!(
+                svg,
+                "<circle cx=\"{:.1}\" cy=\"{:.1}\" r=\"3.5\" fill=\"{colour}\"/>",
+                pixel_x(point.x),
+                pixel_y(point.dot_y)
+            );
         }
-        if let Some((position, dot, _)) = points.last() {
-            let position = x(*position) - 12.0;
-            let label_y = y(*dot) + label_offset;
+        if let Some(last_point) = points.last() {
+            let position = pixel_x(last_point.x) - 12.0;
+            let label_y = pixel_y(last_point.dot_y) + label_offset;
             let _ = writeln!(
                 svg,
                 "<text x=\"{position:.1}\" y=\"{label_y:.1}\" text-anchor=\"end\" style=\"fill:{colour}\">{name}</text>"
             );
         }
     }
+
+    // The labels of the horizontal axis.
     for value in &x_ticks {
-        let position = x(*value);
+        let position = pixel_x(*value);
         let _ =
             writeln!(svg, "<text x=\"{position:.1}\" y=\"{}\" text-anchor=\"middle\">{value}</text>", bottom + 18.0);
     }

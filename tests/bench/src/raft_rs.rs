@@ -66,12 +66,12 @@ impl Node {
                 }
             }
             queue.extend(ready.take_persisted_messages());
-            let mut light = self.raw.advance(ready);
-            if let Some(commit) = light.commit_index() {
+            let mut light_ready = self.raw.advance(ready);
+            if let Some(commit) = light_ready.commit_index() {
                 self.raw.raft.raft_log.store.wl().mut_hard_state().commit = commit;
             }
-            queue.extend(light.take_messages());
-            self.apply(light.take_committed_entries());
+            queue.extend(light_ready.take_messages());
+            self.apply(light_ready.take_committed_entries());
             self.raw.advance_apply();
         }
     }

@@ -74,7 +74,7 @@ impl LogStore for Log {
             return Ok(self.base_term);
         }
         let position = index.get().checked_sub(self.base + 1);
-        Ok(position.and_then(|at| self.entries.get(at as usize)).map_or(Term::ZERO, Entry::term))
+        Ok(position.and_then(|offset| self.entries.get(offset as usize)).map_or(Term::ZERO, Entry::term))
     }
 
     fn entries(&self, range: Range<Index>, _max_bytes: u64) -> Result<EntriesRead<'_>, Infallible> {
@@ -198,7 +198,7 @@ struct Peers {
 
 pub(crate) fn elected(setup: &Setup) -> Box<dyn Cluster> {
     let voters: Vec<u64> = (1..=u64::from(setup.nodes)).collect();
-    let threshold = setup.compact_every.map_or(usize::MAX, |every| every as usize);
+    let threshold = setup.compact_every.map_or(usize::MAX, |interval| interval as usize);
     let start = |id: &u64| {
         let config = Config::try_new(*id, voters.clone(), ELECTION, HEARTBEAT)
             .and_then(|config| config.with_max_inflight_msgs(4_096))

@@ -85,7 +85,8 @@ impl RaftLogReader<Types> for LogStore {
             Bound::Excluded(index) => *index,
             Bound::Unbounded => u64::MAX,
         };
-        let (start, end) = (log.position(start), log.position(end));
+        let start = log.position(start);
+        let end = log.position(end);
         Ok(log.entries.range(start..end.max(start)).cloned().collect())
     }
 
@@ -124,8 +125,8 @@ impl RaftLogStorage<Types> for LogStore {
 
     async fn truncate_after(&mut self, last: Option<LogIdOf<Types>>) -> io::Result<()> {
         let mut log = locked(&self.0);
-        let kept = last.map_or(0, |last| log.position(last.index + 1));
-        log.entries.truncate(kept);
+        let retained_count = last.map_or(0, |last| log.position(last.index + 1));
+        log.entries.truncate(retained_count);
         Ok(())
     }
 
@@ -138,7 +139,7 @@ impl RaftLogStorage<Types> for LogStore {
     }
 }
 
-/// What a node has applied, and its last snapshot.
+/// A node's applied state, and its last snapshot.
 #[derive(Default)]
 struct State {
     tally: Tally,
@@ -308,10 +309,10 @@ impl Cluster for Peers {
         let leader = &self.nodes[0];
         self.runtime.block_on(async {
             let batch: Vec<_> = (0..batch).map(|_| Command(Bytes::copy_from_slice(commands.take()))).collect();
-            let written = leader.client_write_many(batch, WriteOption::default()).await;
-            let mut answers = written.expect("the leader accepts commands");
-            while let Some(answer) = answers.next().await {
-                answer.expect("the leader is running").expect("the command is committed");
+            let submission = leader.client_write_many(batch, WriteOption::default()).await;
+            let mut responses = submission.expect("the leader accepts commands");
+            while let Some(response) = responses.next().await {
+                response.expect("the leader is running").expect("the command is committed");
             }
         });
     }

@@ -19,15 +19,15 @@ use crate::http::{Connection, Reply, RequestError};
 /// The timeout of one request.
 pub const TIMEOUT: Duration = Duration::from_secs(1);
 /// The maximum number of attempts per operation.
-const ATTEMPTS: usize = 8;
+const MAX_ATTEMPTS: usize = 8;
 /// A client waits this long between attempts.
 const BACK_OFF: Duration = Duration::from_millis(25);
 /// The lifetime of a one-off session, short enough that some replays come after it.
-const ONE_OFF_MS: u64 = 3_000;
+const ONE_OFF_SESSION_MS: u64 = 3_000;
 /// The number of recent writes that a client may replay.
-const REPLAYABLE: usize = 128;
+const MAX_REPLAYABLE_WRITES: usize = 128;
 /// The linearizability checker's step budget for one round.
-const BUDGET: u64 = 10_000_000;
+const CHECKER_STEP_BUDGET: u64 = 10_000_000;
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
@@ -35,7 +35,9 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 
 /// A history that threads share. The lock gives its events their real-time order, so they need no timestamps.
 #[derive(Debug, Default)]
-pub struct Recorder(Mutex<History>);
+pub struct Recorder {
+    history: Mutex<History>,
+}
 
 /// What a client learned about an operation.
 enum ClientOutcome {
@@ -56,7 +58,8 @@ impl Recorder {
         let witness = self.invoke(client, Operation::Get { key: operation.key().into() });
         let number = self.invoke(client, operation);
         let outcome = perform();
-        let mut history = lock(&self.0);
+
+        let mut history = lock(&self.history);
         if !matches!(outcome, ClientOutcome::Acknowledged) {
             history.reject(client, witness);
         }
@@ -69,26 +72,29 @@ impl Recorder {
     }
 
     fn invoke(&self, client: ClientId, operation: Operation) -> RequestNumber {
-        let mut history = lock(&self.0);
+        let mut history = lock(&self.history);
         let number = RequestNumber(history.len() + 1);
         history.invoke(Time(0), client, number, operation.into());
         number
     }
 
-    pub(super) fn read_last(&self, key: &str, read: impl FnOnce() -> Option<String>) {
+    pub(super) fn record_final_read(&self, key: &str, read: impl FnOnce() -> Option<String>) {
         self.record(0, Operation::Get { key: key.into() }, || ClientOutcome::Response(read()));
     }
 
     /// Checks the history for linearizability.
     pub fn verdict(&self) -> Verdict {
-        linearizable::check(&lock(&self.0), BUDGET)
+        linearizable::check(&lock(&self.history), CHECKER_STEP_BUDGET)
     }
 
-    /// Returns the numbers of completed and pending operations.
-    pub fn counts(&self) -> (usize, usize) {
-        let history = lock(&self.0);
-        let pending = history.completed_since(Time(0)).filter(|(_, at)| at.is_none()).count();
-        (history.completed_since(Time(0)).count() - pending, pending)
+    /// Returns the number of operations that got a response.
+    pub fn completed_count(&self) -> usize {
+        lock(&self.history).completed_since(Time(0)).filter(|(_, completed_at)| completed_at.is_some()).count()
+    }
+
+    /// Returns the number of operations with an unknown outcome.
+    pub fn pending_count(&self) -> usize {
+        lock(&self.history).completed_since(Time(0)).filter(|(_, completed_at)| completed_at.is_none()).count()
     }
 }
 
@@ -119,7 +125,7 @@ pub struct ClientStyle {
     /// A client with a session retries writes with an unknown outcome, and replays acknowledged ones.
     pub session: SessionKind,
     /// The consistency level of reads.
-    pub reads: &'static str,
+    pub read_consistency: &'static str,
 }
 
 /// A client of the shared keys. Its session lasts through all rounds.
@@ -130,7 +136,7 @@ pub struct Client {
     connections: Vec<Connection>,
     session: Option<String>,
     /// The request number of the last write. It keeps increasing across sessions.
-    number: u64,
+    request_number: u64,
     /// The latest writes in a session, newest first.
     replayable: VecDeque<AcknowledgedWrite>,
     rng: ChaosRng,
@@ -140,35 +146,50 @@ impl Client {
     /// Creates a client that connects to the initial voters.
     pub fn new(cluster: &Cluster, id: u64, style: ClientStyle, seed: u64) -> Self {
         let connections = cluster.nodes().into_iter().map(|node| cluster.connect(node, TIMEOUT)).collect();
-        Self { id, style, connections, session: None, number: 1, replayable: VecDeque::new(), rng: ChaosRng::new(seed) }
+        Self {
+            id,
+            style,
+            connections,
+            session: None,
+            request_number: 1,
+            replayable: VecDeque::new(),
+            rng: ChaosRng::new(seed),
+        }
     }
 
-    pub(super) fn work(&mut self, recorder: &Recorder, keys: &[String], pace: Duration, is_stopped: impl Fn() -> bool) {
+    pub(super) fn run_until_stopped(
+        &mut self,
+        recorder: &Recorder,
+        keys: &[String],
+        pace: Duration,
+        is_stopped: impl Fn() -> bool,
+    ) {
         while !is_stopped() {
             let key = keys[self.rng.below(keys.len())].clone();
             let operation = match self.rng.below(10) {
                 0 => Operation::Delete { key },
-                1..5 => Operation::Set { key, value: format!("{}.{}", self.id, self.number) },
+                1..5 => Operation::Set { key, value: format!("{}.{}", self.id, self.request_number) },
                 _ => Operation::Get { key },
             };
             // Start at a random node, so that a deposed leader gets the chance to respond.
             let node = self.rng.below(self.connections.len()) as u16 + 1;
             self.perform(recorder, node, operation);
             if !self.replayable.is_empty() && self.rng.below(4) == 0 {
-                self.replay(node);
+                self.replay_earlier_write(node);
             }
             sleep(self.rng.up_to(pace * 2));
         }
     }
 
     /// Sends an earlier write again. The history omits the copy, so any effect of it violates linearizability.
-    fn replay(&mut self, node: u16) {
-        let newest = self.rng.below(self.replayable.len()) + 1;
-        let write = self.replayable[self.rng.below(newest)].clone();
+    fn replay_earlier_write(&mut self, node: u16) {
+        // Two draws favour the newest writes.
+        let window = self.rng.below(self.replayable.len()) + 1;
+        let write = self.replayable[self.rng.below(window)].clone();
         let (reply, _) = self.send_with_retries(node, &write.request, &write.headers, &write.body, false);
         match reply {
             Some(reply) if reply.status == 200 => {
-                let previous = reply.text("previous");
+                let previous = reply.string_field("previous");
                 let is_omitted = write.previous.is_some() && self.omits_previous(&reply);
                 let is_first_response =
                     (previous == write.previous || is_omitted) && reply.revision() == write.revision;
@@ -189,7 +210,9 @@ impl Client {
         let (request, body) = match &operation {
             Operation::Set { key, value } => (format!("PUT /kv/{key}"), value.clone()),
             Operation::Delete { key } => (format!("DELETE /kv/{key}"), String::new()),
-            Operation::Get { key } => (format!("GET /kv/{key}?consistency={}", self.style.reads), String::new()),
+            Operation::Get { key } => {
+                (format!("GET /kv/{key}?consistency={}", self.style.read_consistency), String::new())
+            }
             Operation::SetFor { .. } | Operation::Update(_) | Operation::Read { .. } => {
                 unreachable!("these clients use the plain operations")
             }
@@ -197,24 +220,27 @@ impl Client {
         let is_read = matches!(operation, Operation::Get { .. });
         let headers = if is_read { String::new() } else { self.next_write_headers(node) };
         let is_idempotent = is_read || !headers.is_empty();
+
         recorder.record(self.id, operation, || {
             let (reply, may_have_applied) = self.send_with_retries(node, &request, &headers, &body, is_idempotent);
             match reply {
                 Some(reply) if reply.status == 200 || (is_read && reply.status == 404) => {
                     if !headers.is_empty() {
-                        let previous = reply.text("previous");
+                        let previous = reply.string_field("previous");
                         let revision = reply.revision();
                         self.replayable.push_front(AcknowledgedWrite { request, headers, body, previous, revision });
-                        self.replayable.truncate(REPLAYABLE);
+                        self.replayable.truncate(MAX_REPLAYABLE_WRITES);
                     }
                     if self.omits_previous(&reply) {
                         return ClientOutcome::Acknowledged;
                     }
-                    return ClientOutcome::Response(reply.text(if is_read { "value" } else { "previous" }));
+                    return ClientOutcome::Response(reply.string_field(if is_read { "value" } else { "previous" }));
                 }
-                Some(reply) if reply.text("code").as_deref() == Some("declined") => return ClientOutcome::Rejected,
+                Some(reply) if reply.string_field("code").as_deref() == Some("declined") => {
+                    return ClientOutcome::Rejected;
+                }
                 // The session has expired.
-                Some(reply) if reply.text("code").as_deref() == Some("no-session") => self.session = None,
+                Some(reply) if reply.string_field("code").as_deref() == Some("no-session") => self.session = None,
                 Some(reply) => panic!("`{request}` with {headers:?} got {reply:?}"),
                 None => {}
             }
@@ -224,39 +250,40 @@ impl Client {
 
     /// The session headers of the next write. They are empty while the client has no session.
     fn next_write_headers(&mut self, node: u16) -> String {
-        self.number += 1;
-        let mut number = self.number;
+        self.request_number += 1;
+        let mut number = self.request_number;
         if self.style.session == SessionKind::OneOff {
-            self.open_session(node, &format!("POST /sessions?one_off_ms={ONE_OFF_MS}"));
+            self.open_session(node, &format!("POST /sessions?one_off_ms={ONE_OFF_SESSION_MS}"));
             number = 2;
         } else if self.style.session == SessionKind::Ordinary && self.session.is_none() {
             self.open_session(node, "POST /sessions");
         }
-        let last = number - 1;
-        let headers = |session| format!("Session: {session}\r\nRequest-Number: {number}\r\nAcknowledged: {last}\r\n");
+        let acknowledged = number - 1;
+        let headers =
+            |session| format!("Session: {session}\r\nRequest-Number: {number}\r\nAcknowledged: {acknowledged}\r\n");
         self.session.as_ref().map(headers).unwrap_or_default()
     }
 
     fn open_session(&mut self, node: u16, request: &str) {
         let (reply, _) = self.send_with_retries(node, request, "", "", true);
-        self.session = reply.and_then(|reply| reply.text("session"));
+        self.session = reply.and_then(|reply| reply.string_field("session"));
     }
 
     /// Returns the definitive response, if any, and whether an attempt with an unknown outcome may have taken effect.
     fn send_with_retries(
         &mut self,
-        first: u16,
+        first_node: u16,
         request: &str,
         headers: &str,
         body: &str,
         is_idempotent: bool,
     ) -> (Option<Reply>, bool) {
-        let mut node = first;
+        let mut node = first_node;
         let mut may_have_applied = false;
-        for _ in 0..ATTEMPTS {
+        for _ in 0..MAX_ATTEMPTS {
             let mut leader = None;
-            match self.connections[usize::from(node) - 1].request_with(request, headers, body) {
-                Ok(reply) if reply.is_rejection() => leader = cluster::number(&reply.json()["leader"]),
+            match self.connections[usize::from(node) - 1].request_with_headers(request, headers, body) {
+                Ok(reply) if reply.is_rejection() => leader = cluster::node_number(&reply.json()["leader"]),
                 Err(RequestError::NotSent) => {}
                 Ok(Reply { status: 504, .. }) | Err(RequestError::NoResponse) => may_have_applied = true,
                 Ok(reply) => return (Some(reply), may_have_applied),
@@ -277,11 +304,11 @@ impl Client {
 #[derive(Debug)]
 pub(super) struct UniqueWrites {
     round: usize,
-    acknowledged: Mutex<Vec<Acknowledged>>,
+    acknowledged: Mutex<Vec<UniqueWrite>>,
 }
 
 #[derive(Debug)]
-struct Acknowledged {
+struct UniqueWrite {
     key: String,
     index: u64,
     started_at: Instant,
@@ -294,7 +321,13 @@ impl UniqueWrites {
     }
 
     /// Writes new keys to one node until the round ends.
-    pub(super) fn write(&self, node: u16, mut connection: Connection, pace: Duration, is_stopped: impl Fn() -> bool) {
+    pub(super) fn write_until_stopped(
+        &self,
+        node: u16,
+        mut connection: Connection,
+        pace: Duration,
+        is_stopped: impl Fn() -> bool,
+    ) {
         for number in 0.. {
             if is_stopped() {
                 break;
@@ -303,10 +336,10 @@ impl UniqueWrites {
             let started_at = Instant::now();
             match connection.request(&format!("PUT /kv/{key}"), &value_of(&key)) {
                 Ok(reply) if reply.status == 200 => {
-                    assert_eq!(reply.text("previous"), None, "the cluster applied the write of {key} twice");
+                    assert_eq!(reply.string_field("previous"), None, "the cluster applied the write of {key} twice");
                     let index = reply.json()["index"].as_u64().or(reply.revision()).expect("a write has an index");
                     let mut acknowledged = lock(&self.acknowledged);
-                    acknowledged.push(Acknowledged { key, index, started_at, acknowledged_at: Instant::now() });
+                    acknowledged.push(UniqueWrite { key, index, started_at, acknowledged_at: Instant::now() });
                 }
                 Ok(reply) => assert!(reply.is_rejection() || reply.status == 504, "the write of {key} got {reply:?}"),
                 Err(_) => {}
@@ -316,7 +349,7 @@ impl UniqueWrites {
     }
 
     /// Returns the time of the first acknowledgement of a write that started at or after `instant`.
-    pub(super) fn first_after(&self, instant: Instant) -> Option<Instant> {
+    pub(super) fn first_acknowledgement_after(&self, instant: Instant) -> Option<Instant> {
         lock(&self.acknowledged).iter().find(|write| write.started_at >= instant).map(|write| write.acknowledged_at)
     }
 
@@ -330,11 +363,11 @@ impl UniqueWrites {
     }
 
     /// The highest acknowledged index.
-    pub(super) fn index(&self) -> u64 {
+    pub(super) fn highest_index(&self) -> u64 {
         lock(&self.acknowledged).iter().map(|write| write.index).max().unwrap_or(0)
     }
 
-    pub(super) fn pairs(&self) -> Vec<(String, String)> {
+    pub(super) fn acknowledged_pairs(&self) -> Vec<(String, String)> {
         lock(&self.acknowledged).iter().map(|write| (write.key.clone(), value_of(&write.key))).collect()
     }
 }
@@ -352,7 +385,7 @@ fn recorder_finds_lost_write_without_replaced_value() {
             let recorder = Recorder::default();
             recorder.record(1, set("old"), || ClientOutcome::Response(None));
             recorder.record(1, write.clone(), || ClientOutcome::Acknowledged);
-            recorder.read_last("x", || read.map(str::to_owned));
+            recorder.record_final_read("x", || read.map(str::to_owned));
             assert_eq!(recorder.verdict() == Verdict::Linearizable, read == written, "{write:?}, then {read:?}");
         }
     }

@@ -25,13 +25,13 @@ pub(super) const KEY: &str = "count/total";
 
 /// The state shared by the counter clients.
 #[derive(Debug, Default)]
-pub(super) struct Tally {
+pub(super) struct CounterState {
     /// The number of successful increments.
     pub(super) increments: AtomicU64,
     /// The number of increments rejected with 412 Precondition Failed.
     pub(super) rejected: AtomicU64,
     /// Set once the watcher has a cursor and clients may start.
-    pub(super) watched: AtomicBool,
+    pub(super) is_watched: AtomicBool,
     /// Tells the clients to finish their current request and exit.
     pub(super) stop: AtomicBool,
     /// Set when the run has failed, so that clients stop retrying.
@@ -41,7 +41,7 @@ pub(super) struct Tally {
 /// One client of the counter.
 pub(super) struct CounterClient<'a> {
     id: u64,
-    tally: &'a Tally,
+    shared: &'a CounterState,
     connections: Vec<Connection>,
     node: usize,
     /// The session and its last request number.
@@ -50,16 +50,16 @@ pub(super) struct CounterClient<'a> {
 }
 
 impl<'a> CounterClient<'a> {
-    pub(super) fn new(cluster: &Cluster, id: u64, tally: &'a Tally, seed: u64) -> Self {
+    pub(super) fn new(cluster: &Cluster, id: u64, shared: &'a CounterState, seed: u64) -> Self {
         let connections = cluster.nodes().into_iter().map(|node| cluster.connect(node, TIMEOUT)).collect();
-        Self { id, tally, connections, node: 0, session: None, rng: ChaosRng::new(seed) }
+        Self { id, shared, connections, node: 0, session: None, rng: ChaosRng::new(seed) }
     }
 
     /// Returns the changes that the cluster has acknowledged to this client.
-    pub(super) fn work(mut self, pace: Duration) -> Vec<WatchEvent> {
+    pub(super) fn increment_until_stopped(mut self, pace: Duration) -> Vec<WatchEvent> {
         let mut changes = Vec::new();
-        while !self.tally.stop.load(Relaxed) {
-            if self.tally.watched.load(Relaxed) && self.increment(&mut changes).is_none() {
+        while !self.shared.stop.load(Relaxed) {
+            if self.shared.is_watched.load(Relaxed) && self.increment(&mut changes).is_none() {
                 break;
             }
             sleep(self.rng.up_to(pace * 2));
@@ -70,54 +70,61 @@ impl<'a> CounterClient<'a> {
     /// Attempts one increment. Returns `None` if the run has failed.
     fn increment(&mut self, changes: &mut Vec<WatchEvent>) -> Option<()> {
         self.node = self.rng.below(self.connections.len());
-        let read_reply = self.retry(&format!("GET /kv/{KEY}"), "", "")?;
+
+        // Read the count, and write the next one on the condition that the key is unchanged.
+        let read_reply = self.send_until_answered(&format!("GET /kv/{KEY}"), "", "")?;
         let (count, condition) = match (read_reply.status, &read_reply.etag) {
             (404, _) => (0, "If-None-Match: *\r\n".into()),
-            (200, Some(tag)) => (count_of(&read_reply.text("value")?), format!("If-Match: {tag}\r\n")),
+            (200, Some(tag)) => (count_of(&read_reply.string_field("value")?), format!("If-Match: {tag}\r\n")),
             _ => panic!("the read of the counter got {read_reply:?}"),
         };
         let value = format!("{} by {}", count + 1, self.id);
-        let write_reply = self.write(&format!("PUT /kv/{KEY}"), &condition, &value)?;
+        let write_reply = self.write_in_session(&format!("PUT /kv/{KEY}"), &condition, &value)?;
         match write_reply.status {
-            200 => self.tally.increments.fetch_add(1, Relaxed),
+            200 => self.shared.increments.fetch_add(1, Relaxed),
             412 => {
-                self.tally.rejected.fetch_add(1, Relaxed);
+                self.shared.rejected.fetch_add(1, Relaxed);
                 return Some(());
             }
             _ => panic!("the write of the counter got {write_reply:?}"),
         };
         changes.push(WatchEvent { key: KEY.into(), revision: write_reply.revision(), value: Some(value.clone()) });
 
+        // Set or delete this client's own key.
         let key = format!("{PREFIX}by-{}", self.id);
         let exists = changes.iter().rfind(|change| change.key == key).is_some_and(|change| change.value.is_some());
         let should_delete = exists && self.rng.below(4) == 0;
         let value = if should_delete { None } else { Some(value) };
         let method = if value.is_some() { "PUT" } else { "DELETE" };
-        let write_reply = self.write(&format!("{method} /kv/{key}"), "", value.as_deref().unwrap_or_default())?;
+        let write_reply =
+            self.write_in_session(&format!("{method} /kv/{key}"), "", value.as_deref().unwrap_or_default())?;
         assert_eq!(write_reply.status, 200, "the write of {key} got {write_reply:?}");
         changes.push(WatchEvent { key, revision: value.as_ref().and(write_reply.revision()), value });
         Some(())
     }
 
-    fn write(&mut self, request: &str, condition: &str, body: &str) -> Option<Reply> {
+    fn write_in_session(&mut self, request: &str, condition: &str, body: &str) -> Option<Reply> {
         let (session, last_number) = match self.session.take() {
             Some(session) => session,
-            None => (self.retry("POST /sessions", "", "")?.text("session").expect("a session opens"), 1),
+            None => (
+                self.send_until_answered("POST /sessions", "", "")?.string_field("session").expect("a session opens"),
+                1,
+            ),
         };
         let headers = format!("Session: {session}\r\nRequest-Number: {}\r\n{condition}", last_number + 1);
         self.session = Some((session, last_number + 1));
-        self.retry(request, &format!("{headers}Acknowledged: {last_number}\r\n"), body)
+        self.send_until_answered(request, &format!("{headers}Acknowledged: {last_number}\r\n"), body)
     }
 
     /// Retries a request until it gets a definitive response. Returns `None` if the run has failed.
-    fn retry(&mut self, request: &str, headers: &str, body: &str) -> Option<Reply> {
+    fn send_until_answered(&mut self, request: &str, headers: &str, body: &str) -> Option<Reply> {
         eventually(&format!("`{request}` is answered"), || {
-            if self.tally.failed.load(Relaxed) {
+            if self.shared.failed.load(Relaxed) {
                 return Some(None);
             }
-            let leader = match self.connections[self.node].request_with(request, headers, body) {
+            let leader = match self.connections[self.node].request_with_headers(request, headers, body) {
                 Ok(reply) if !reply.is_rejection() && reply.status != 504 => return Some(Some(reply)),
-                other => other.ok().and_then(|reply| cluster::number(&reply.json()["leader"])),
+                failure => failure.ok().and_then(|reply| cluster::node_number(&reply.json()["leader"])),
             };
             let next_node = match leader {
                 Some(leader) => usize::from(leader) - 1,
@@ -138,12 +145,12 @@ pub(super) fn count_of(value: &str) -> u64 {
 ///
 /// # Panics
 /// Panics if two increments wrote the same count, or if revisions do not increase with the count.
-pub(super) fn by_key(changes: impl IntoIterator<Item = WatchEvent>) -> BTreeMap<String, Vec<WatchEvent>> {
-    let mut keys = BTreeMap::<_, Vec<_>>::new();
+pub(super) fn group_by_key(changes: impl IntoIterator<Item = WatchEvent>) -> BTreeMap<String, Vec<WatchEvent>> {
+    let mut changes_by_key = BTreeMap::<_, Vec<_>>::new();
     for change in changes {
-        keys.entry(change.key.clone()).or_default().push(change);
+        changes_by_key.entry(change.key.clone()).or_default().push(change);
     }
-    let increments = keys.entry(KEY.into()).or_default();
+    let increments = changes_by_key.entry(KEY.into()).or_default();
     increments.sort_by_key(|increment| increment.revision);
     for (count, increment) in (1..).zip(increments) {
         assert_eq!(
@@ -152,5 +159,5 @@ pub(super) fn by_key(changes: impl IntoIterator<Item = WatchEvent>) -> BTreeMap<
             "increment {count} of the counter is {increment:?}"
         );
     }
-    keys
+    changes_by_key
 }

@@ -18,11 +18,11 @@ const STORM_RESTARTS: usize = 6;
 /// The disk format version before the upgrade.
 pub const OLD_FORMAT: u64 = 16;
 /// The disk format version after the upgrade.
-const FORMAT: u64 = 17;
+const NEW_FORMAT: u64 = 17;
 
 /// A kind of fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-#[expect(missing_docs, reason = "`KINDS` describes each")]
+#[expect(missing_docs, reason = "`FAULT_NAMES` describes each")]
 pub enum Fault {
     KillLeader,
     PauseLeader,
@@ -42,7 +42,7 @@ pub enum Fault {
     Upgrade,
 }
 
-const KINDS: [(Fault, &str); 16] = [
+const FAULT_NAMES: [(Fault, &str); 16] = [
     (Fault::KillLeader, "SIGKILL of the leader"),
     (Fault::PauseLeader, "SIGSTOP of the leader"),
     (Fault::MuteLeader, "cut from the leader to all"),
@@ -64,7 +64,7 @@ const KINDS: [(Fault, &str); 16] = [
 impl Fault {
     /// The name in reports.
     pub fn name(self) -> &'static str {
-        KINDS.iter().find(|(fault, _)| *fault == self).map_or("", |(_, name)| name)
+        FAULT_NAMES.iter().find(|(fault, _)| *fault == self).map_or("", |(_, name)| name)
     }
 
     /// Returns the faults of one pass. An unsharded cluster upgrades in the first pass; only Raft transfers leadership.
@@ -76,10 +76,10 @@ impl Fault {
             Self::Transfer => protocol == "raft",
             _ => true,
         };
-        KINDS.iter().map(|(fault, _)| *fault).filter(is_included).collect()
+        FAULT_NAMES.iter().map(|(fault, _)| *fault).filter(is_included).collect()
     }
 
-    fn hits_leader(self) -> bool {
+    fn targets_leader(self) -> bool {
         self <= Self::Transfer
     }
 }
@@ -88,108 +88,115 @@ impl Fault {
 pub(super) struct Nemesis<'a> {
     pub(super) cluster: &'a mut Cluster,
     pub(super) rng: &'a mut ChaosRng,
-    pub(super) unique: &'a UniqueWrites,
+    pub(super) unique_writes: &'a UniqueWrites,
     pub(super) report: &'a mut Report,
-    pub(super) hold: Duration,
+    pub(super) hold_time: Duration,
 }
 
 impl Nemesis<'_> {
     /// Injects and heals `fault`. The cluster must acknowledge a write before and after.
     pub(super) fn run_fault(&mut self, fault: Fault) {
         self.await_progress("before the fault");
-        sleep(self.rng.up_to(self.hold / 4));
+        sleep(self.rng.up_to(self.hold_time / 4));
         let nodes = self.cluster.nodes();
-        let leader = self.cluster.leader();
-        let follower = self.rng.pick(&self.cluster.others(leader));
-        let victim = if fault.hits_leader() { leader } else { follower };
+        let leader = self.cluster.await_leader();
+        let follower = self.rng.pick(&self.cluster.other_voters(leader));
+        let victim = if fault.targets_leader() { leader } else { follower };
         let random_node = self.rng.pick(&nodes);
+
         match fault {
             Fault::KillLeader | Fault::KillFollower => {
                 self.hold_fault(fault, |cluster| cluster.kill(&[victim]));
-                self.recover(fault, &[victim]);
+                self.start_and_time_recovery(fault, &[victim]);
             }
             Fault::PauseLeader | Fault::PauseFollower => {
                 self.hold_fault(fault, |cluster| cluster.pause(victim));
                 self.cluster.resume();
             }
-            Fault::MuteLeader => self.inject(fault, &[leader], &cut(&self.cluster.others(leader))),
-            Fault::DeafenLeader => self.inject(fault, &self.cluster.others(leader), &cut(&[leader])),
+            Fault::MuteLeader => {
+                self.hold_and_heal(fault, &[leader], &cut_links_to(&self.cluster.other_voters(leader)))
+            }
+            Fault::DeafenLeader => {
+                self.hold_and_heal(fault, &self.cluster.other_voters(leader), &cut_links_to(&[leader]))
+            }
             Fault::CutLink => {
                 let (from, to) = self.rng.pick(&[(leader, follower), (follower, leader)]);
-                self.inject(fault, &[from], &cut(&[to]));
+                self.hold_and_heal(fault, &[from], &cut_links_to(&[to]));
             }
-            Fault::HangLeader | Fault::HangFollower => self.inject(fault, &[victim], &json!({ "disk_hangs": true })),
+            Fault::HangLeader | Fault::HangFollower => {
+                self.hold_and_heal(fault, &[victim], &json!({ "disk_hangs": true }))
+            }
             Fault::SlowDisk => {
                 let delay_ms = self.rng.pick(&[5, 20, 50, 100]);
-                self.inject(fault, &[random_node], &json!({ "disk_delay_ms": delay_ms }));
+                self.hold_and_heal(fault, &[random_node], &json!({ "disk_delay_ms": delay_ms }));
             }
             Fault::FullDisk => {
                 let full_nodes = if self.rng.below(2) == 0 { vec![random_node] } else { nodes };
-                self.inject(fault, &full_nodes, &json!({ "disk_full": true }));
+                self.hold_and_heal(fault, &full_nodes, &json!({ "disk_full": true }));
             }
-            Fault::Transfer => self.hold_fault(fault, |cluster| transfer(cluster, leader, follower)),
+            Fault::Transfer => self.hold_fault(fault, |cluster| request_transfer(cluster, leader, follower)),
             Fault::KillAll => {
                 self.cluster.kill(&nodes);
-                self.recover(fault, &nodes);
+                self.start_and_time_recovery(fault, &nodes);
             }
-            Fault::Storm => self.storm(&nodes),
+            Fault::Storm => self.restart_storm(&nodes),
             Fault::RollingRestart => {
                 for node in nodes {
-                    self.restart(fault, node);
+                    self.restart_gracefully(fault, node);
                 }
             }
             Fault::Upgrade => self.upgrade(&nodes),
         }
         self.await_progress("after the fault");
-        sleep(self.hold / 4);
+        sleep(self.hold_time / 4);
     }
 
     /// Waits for the acknowledgement of a write that begins from now on, and returns its time.
-    fn await_progress(&mut self, when: &str) -> Instant {
+    fn await_progress(&mut self, phase: &str) -> Instant {
         let now = Instant::now();
-        eventually(&format!("the cluster acknowledges a write {when}"), || {
+        eventually(&format!("the cluster acknowledges a write {phase}"), || {
             self.cluster.assert_alive();
-            self.unique.first_after(now)
+            self.unique_writes.first_acknowledgement_after(now)
         })
     }
 
     /// Starts a fault, measures the failover time, and keeps the fault active for a random duration.
-    fn hold_fault(&mut self, fault: Fault, begin: impl FnOnce(&mut Cluster)) {
+    fn hold_fault(&mut self, fault: Fault, start_fault: impl FnOnce(&mut Cluster)) {
         let start = Instant::now();
-        begin(self.cluster);
+        start_fault(self.cluster);
         // A leader with a full disk rejects writes by design.
         if fault != Fault::FullDisk {
             let failover = self.await_progress("during the fault") - start;
-            let times = self.report.kinds.entry(fault).or_default();
-            if fault.hits_leader() {
+            let times = self.report.times_by_fault.entry(fault).or_default();
+            if fault.targets_leader() {
                 times.failovers.push(failover);
             }
         }
-        sleep(self.hold / 2 + self.rng.up_to(self.hold / 2));
+        sleep(self.hold_time / 2 + self.rng.up_to(self.hold_time / 2));
     }
 
-    fn inject(&mut self, fault: Fault, nodes: &[u16], faults: &Value) {
+    fn hold_and_heal(&mut self, fault: Fault, nodes: &[u16], faults: &Value) {
         self.hold_fault(fault, |cluster| {
             for node in nodes {
-                cluster.inject(*node, faults);
+                cluster.set_faults(*node, faults);
             }
         });
         for node in nodes {
-            self.cluster.inject(*node, &json!({}));
+            self.cluster.set_faults(*node, &json!({}));
         }
     }
 
     /// Starts `nodes` and measures how long each takes to become ready and apply all previously acknowledged writes.
-    fn recover(&mut self, fault: Fault, nodes: &[u16]) {
+    fn start_and_time_recovery(&mut self, fault: Fault, nodes: &[u16]) {
         let start = Instant::now();
-        let index = self.unique.index();
+        let index = self.unique_writes.highest_index();
         let mut waiting = nodes.to_vec();
         for node in nodes {
             self.cluster.start(*node);
         }
         wait_until(&format!("the nodes {nodes:?} are ready and have applied {index}"), || {
             self.cluster.assert_alive();
-            let times = self.report.kinds.entry(fault).or_default();
+            let times = self.report.times_by_fault.entry(fault).or_default();
             for _recovered in waiting.extract_if(.., |node| self.cluster.has_applied(*node, index)) {
                 times.recoveries.push(start.elapsed());
             }
@@ -198,29 +205,30 @@ impl Nemesis<'_> {
     }
 
     /// Kills and starts nodes without waiting, so some die while they recover.
-    fn storm(&mut self, nodes: &[u16]) {
+    fn restart_storm(&mut self, nodes: &[u16]) {
         for _ in 0..STORM_RESTARTS {
             let node = self.rng.pick(nodes);
             self.cluster.kill(&[node]);
             self.cluster.start(node);
-            sleep(self.rng.up_to(self.hold / 4));
+            sleep(self.rng.up_to(self.hold_time / 4));
         }
         for node in nodes {
             self.cluster.await_applied(*node, 0);
         }
     }
 
-    fn restart(&mut self, fault: Fault, node: u16) {
+    fn restart_gracefully(&mut self, fault: Fault, node: u16) {
         self.cluster.terminate(node);
-        self.recover(fault, &[node]);
+        self.start_and_time_recovery(fault, &[node]);
         self.await_progress("between two restarts");
     }
 
     /// Restarts each node without its format limit, and then raises the format.
     fn upgrade(&mut self, nodes: &[u16]) {
-        let raise_format =
-            |cluster: &Cluster| cluster.retry("POST /raft/format", "", &json!({ "level": FORMAT }).to_string());
-        let format = |cluster: &Cluster, node| cluster.status(node)?["format"].as_u64();
+        let raise_format = |cluster: &Cluster| {
+            cluster.retry_request("POST /raft/format", "", &json!({ "level": NEW_FORMAT }).to_string())
+        };
+        let format_level = |cluster: &Cluster, node| cluster.status(node)?["format"].as_u64();
         self.cluster.plan.overrides.remove("NODE_MAX_FORMAT");
         for node in nodes {
             let early_reply = raise_format(self.cluster);
@@ -228,25 +236,25 @@ impl Nemesis<'_> {
                 (400..500).contains(&early_reply.status),
                 "n{node} cannot write the new format yet, but: {early_reply:?}"
             );
-            self.restart(Fault::Upgrade, *node);
-            let level = eventually("the node tells its format", || format(self.cluster, *node));
+            self.restart_gracefully(Fault::Upgrade, *node);
+            let level = eventually("the node tells its format", || format_level(self.cluster, *node));
             assert_eq!(level, OLD_FORMAT, "n{node} writes the new format too early");
         }
         // Retry, because the contacted node may not have reconnected to all peers yet.
         wait_until("the cluster raises its format", || raise_format(self.cluster).status < 300);
         for node in nodes {
-            let is_raised = || format(self.cluster, *node).filter(|level| *level == FORMAT);
+            let is_raised = || format_level(self.cluster, *node).filter(|level| *level == NEW_FORMAT);
             eventually(&format!("n{node} writes the new format"), is_raised);
         }
     }
 }
 
-fn cut(nodes: &[u16]) -> Value {
+fn cut_links_to(nodes: &[u16]) -> Value {
     json!({ "cut": nodes.iter().map(|node| format!("n{node}")).collect::<Vec<_>>() })
 }
 
 /// Requests a leadership transfer. An election may interfere, so only a malformed request or a server error panics.
-fn transfer(cluster: &Cluster, from: u16, to: u16) {
+fn request_transfer(cluster: &Cluster, from: u16, to: u16) {
     let body = json!({ "to": format!("n{to}") }).to_string();
     let reply = cluster.connect(from, TIMEOUT).request("POST /raft/transfer", &body).expect("the leader responds");
     assert!(reply.is_rejection() || matches!(reply.status, 200..300 | 409 | 504), "the transfer got {reply:?}");

@@ -38,12 +38,12 @@ pub const SHARDS: &str = "shards";
 /// The number of entries between snapshots, low enough that a node that is down for a second needs a snapshot.
 const SNAPSHOT_THRESHOLD: u32 = 64;
 /// The session and read settings of the shared-key clients.
-const STYLES: [ClientStyle; 5] = [
-    ClientStyle { session: SessionKind::OneOff, reads: "linearizable" },
-    ClientStyle { session: SessionKind::Ordinary, reads: "linearizable" },
-    ClientStyle { session: SessionKind::Ordinary, reads: "lease" },
-    ClientStyle { session: SessionKind::None, reads: "linearizable" },
-    ClientStyle { session: SessionKind::None, reads: "lease" },
+const CLIENT_STYLES: [ClientStyle; 5] = [
+    ClientStyle { session: SessionKind::OneOff, read_consistency: "linearizable" },
+    ClientStyle { session: SessionKind::Ordinary, read_consistency: "linearizable" },
+    ClientStyle { session: SessionKind::Ordinary, read_consistency: "lease" },
+    ClientStyle { session: SessionKind::None, read_consistency: "linearizable" },
+    ClientStyle { session: SessionKind::None, read_consistency: "lease" },
 ];
 
 /// The parameters of a chaos run.
@@ -58,7 +58,7 @@ pub struct Settings<'a> {
     /// The minimum duration. The run also continues until every kind of fault has been injected once.
     pub length: Duration,
     /// The maximum time that a fault stays active after the cluster has resumed progress.
-    pub hold: Duration,
+    pub hold_time: Duration,
     /// Makes the clients read stale values and record them as linearizable. The run must then fail.
     pub stale_reads: bool,
 }
@@ -81,14 +81,15 @@ impl ChaosRng {
     }
 
     fn up_to(&mut self, longest: Duration) -> Duration {
-        longest * self.below(1001) as u32 / 1000
+        let per_mille = self.below(1001) as u32;
+        longest * per_mille / 1000
     }
 }
 
-/// Stops the clients when a round ends, also in a panic.
-struct Stop<'a>(&'a AtomicBool);
+/// Sets a flag when it is dropped. This stops the clients when a round ends, also in a panic.
+struct SetOnDrop<'a>(&'a AtomicBool);
 
-impl Drop for Stop<'_> {
+impl Drop for SetOnDrop<'_> {
     fn drop(&mut self) {
         self.0.store(true, Ordering::Relaxed);
     }
@@ -103,10 +104,10 @@ impl Drop for Stop<'_> {
 pub fn run(settings: &Settings<'_>) -> Report {
     let plan = match settings.protocol {
         SHARDS => ClusterPlan { shards: Some(3), ..ClusterPlan::new(settings.binary, "raft") },
-        protocol => ClusterPlan::new(settings.binary, protocol).with("NODE_MAX_FORMAT", faults::OLD_FORMAT),
+        protocol => ClusterPlan::new(settings.binary, protocol).with_override("NODE_MAX_FORMAT", faults::OLD_FORMAT),
     };
     let mut cluster = Cluster::launch(plan.with_snapshots_every(SNAPSHOT_THRESHOLD));
-    background::with_background_clients(&mut cluster, settings.seed, settings.hold, |cluster| {
+    background::with_background_clients(&mut cluster, settings.seed, settings.hold_time, |cluster| {
         run_rounds(cluster, settings)
     })
 }
@@ -115,9 +116,9 @@ fn run_rounds(cluster: &mut Cluster, settings: &Settings<'_>) -> Report {
     let mut rng = ChaosRng::new(settings.seed);
     let mut clients = Vec::new();
     if settings.protocol != SHARDS {
-        for (id, mut style) in (1_u64..).zip(STYLES) {
+        for (id, mut style) in (1_u64..).zip(CLIENT_STYLES) {
             if settings.stale_reads {
-                style.reads = "stale";
+                style.read_consistency = "stale";
             }
             clients.push(Client::new(cluster, id, style, settings.seed.wrapping_add(id)));
         }
@@ -126,72 +127,81 @@ fn run_rounds(cluster: &mut Cluster, settings: &Settings<'_>) -> Report {
     // Each pass injects every kind of fault once, in random order.
     let start = Instant::now();
     let mut report = Report::default();
-    let mut written = Vec::new();
+    let mut acknowledged_pairs = Vec::new();
     let mut remaining_faults = Fault::fault_list(settings.protocol, true);
     while !remaining_faults.is_empty() && (report.passes == 0 || start.elapsed() < settings.length) {
         report.rounds += 1;
         let fault = remaining_faults.swap_remove(rng.below(remaining_faults.len()));
         eprintln!("{:>6.1} s  round {}: {}", start.elapsed().as_secs_f64(), report.rounds, fault.name());
-        let unique = UniqueWrites::new(report.rounds);
-        let nemesis = Nemesis { cluster, rng: &mut rng, unique: &unique, report: &mut report, hold: settings.hold };
+        let unique_writes = UniqueWrites::new(report.rounds);
+        let nemesis = Nemesis {
+            cluster,
+            rng: &mut rng,
+            unique_writes: &unique_writes,
+            report: &mut report,
+            hold_time: settings.hold_time,
+        };
         run_round(nemesis, fault, &mut clients);
-        let pairs = unique.pairs();
+
+        let pairs = unique_writes.acknowledged_pairs();
         for node in cluster.nodes() {
-            cluster.assert_holds(node, unique.index(), &pairs);
+            cluster.assert_has_keys(node, unique_writes.highest_index(), &pairs);
         }
-        written.extend(pairs);
+        acknowledged_pairs.extend(pairs);
         if remaining_faults.is_empty() {
             report.passes += 1;
             remaining_faults = Fault::fault_list(settings.protocol, false);
         }
     }
+
     // Every acknowledged key must survive a crash of all nodes.
     cluster.kill(&cluster.nodes());
     cluster.start_all();
     let index = cluster.set("end", "of the run");
     for node in cluster.nodes() {
-        cluster.assert_holds(node, index, &written);
+        cluster.assert_has_keys(node, index, &acknowledged_pairs);
     }
     cluster.assert_alive();
     for node in cluster.nodes() {
-        report.count_snapshots(&cluster.log(node));
+        report.count_snapshots(&cluster.read_log(node));
     }
-    Report { unique_keys: written.len(), length: start.elapsed(), ..report }
+    Report { unique_keys: acknowledged_pairs.len(), length: start.elapsed(), ..report }
 }
 
 /// Runs the clients through one fault and checks their history.
 fn run_round(mut nemesis: Nemesis<'_>, fault: Fault, clients: &mut [Client]) {
     let recorder = Recorder::default();
     let stop = AtomicBool::new(false);
-    let unique = nemesis.unique;
+    let unique_writes = nemesis.unique_writes;
     let keys: Vec<_> = (1..=3).map(|key| format!("shared/{}/{key}", nemesis.report.rounds)).collect();
     let is_stopped = || stop.load(Ordering::Relaxed);
     // Write more slowly under the Byzantine protocols, where every node accepts writes and each write costs signatures.
     let pace = Duration::from_millis(if nemesis.cluster.plan.nodes == 3 { 10 } else { 40 });
+
     std::thread::scope(|scope| {
-        let _stop = Stop(&stop);
+        let _stop = SetOnDrop(&stop);
         for client in clients.iter_mut() {
-            scope.spawn(|| client.work(&recorder, &keys, pace * 2, is_stopped));
+            scope.spawn(|| client.run_until_stopped(&recorder, &keys, pace * 2, is_stopped));
         }
         for node in nemesis.cluster.nodes() {
             let connection = nemesis.cluster.connect(node, clients::TIMEOUT);
-            scope.spawn(move || unique.write(node, connection, pace, is_stopped));
+            scope.spawn(move || unique_writes.write_until_stopped(node, connection, pace, is_stopped));
         }
         nemesis.run_fault(fault);
     });
+
     let Nemesis { cluster, report, .. } = nemesis;
     cluster.assert_alive();
     // The last values must fit the history too.
     for key in &keys {
-        recorder.read_last(key, || cluster.get(key));
+        recorder.record_final_read(key, || cluster.get(key));
     }
     match recorder.verdict() {
         Verdict::Linearizable => {}
         Verdict::NotLinearizable(reason) => panic!("round {} is not linearizable: {reason}", report.rounds),
         Verdict::Undecided => panic!("the checker could not decide round {}", report.rounds),
     }
-    let (completed, open) = recorder.counts();
-    report.completed += completed;
-    report.open += open;
-    report.kinds.entry(fault).or_default().pauses.push(unique.longest_pause());
+    report.completed += recorder.completed_count();
+    report.pending += recorder.pending_count();
+    report.times_by_fault.entry(fault).or_default().pauses.push(unique_writes.longest_pause());
 }

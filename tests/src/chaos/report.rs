@@ -21,7 +21,7 @@ pub struct Report {
     /// The number of completed operations in the histories.
     pub completed: usize,
     /// The number of operations with an unknown outcome.
-    pub open: usize,
+    pub pending: usize,
     /// The number of acknowledged unique keys. Every node held all of them.
     pub unique_keys: usize,
     /// The number of snapshots that nodes took of their own state.
@@ -38,11 +38,11 @@ pub struct Report {
     pub streams: usize,
     /// The number of confirmed range moves.
     pub moves: usize,
-    pub(super) kinds: BTreeMap<Fault, Times>,
+    pub(super) times_by_fault: BTreeMap<Fault, FaultTimes>,
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Times {
+pub(super) struct FaultTimes {
     /// From a fault on the leader to the acknowledgement of the first write that began after it.
     pub(super) failovers: Vec<Duration>,
     /// For each round, the longest time between two acknowledgements.
@@ -69,15 +69,15 @@ impl Report {
     }
 }
 
-impl fmt::Display for Times {
+impl fmt::Display for FaultTimes {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(formatter, "{} |", self.pauses.len())?;
         for times in [&self.failovers, &self.pauses, &self.recoveries] {
             let mut sorted: Vec<_> = times.iter().map(Duration::as_millis).collect();
             sorted.sort_unstable();
-            match percentile(&sorted, 50).zip(percentile(&sorted, 99)) {
-                Some((p50, p99)) => write!(formatter, " {p50} / {p99} |")?,
-                None => write!(formatter, " – |")?,
+            match (percentile(&sorted, 50), percentile(&sorted, 99)) {
+                (Some(p50), Some(p99)) => write!(formatter, " {p50} / {p99} |")?,
+                _ => write!(formatter, " – |")?,
             }
         }
         Ok(())
@@ -88,19 +88,20 @@ impl fmt::Display for Report {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(formatter, "| fault | count | failover | longest pause | recovery |")?;
         writeln!(formatter, "| --- | ---: | ---: | ---: | ---: |")?;
-        let mut all = Times::default();
-        for (fault, times) in &self.kinds {
+        let mut all_times = FaultTimes::default();
+        for (fault, times) in &self.times_by_fault {
             writeln!(formatter, "| {} | {times}", fault.name())?;
-            all.failovers.extend(&times.failovers);
-            all.pauses.extend(&times.pauses);
-            all.recoveries.extend(&times.recoveries);
+            all_times.failovers.extend(&times.failovers);
+            all_times.pauses.extend(&times.pauses);
+            all_times.recoveries.extend(&times.recoveries);
         }
-        let Self { rounds, completed, open, unique_keys, snapshots_made, snapshots_installed, .. } = self;
+
+        let Self { rounds, completed, pending, unique_keys, snapshots_made, snapshots_installed, .. } = self;
         let Self { increments, rejected, changes, streams, moves, .. } = self;
         let seconds = self.length.as_secs();
         let clients = super::counter::CLIENTS;
         let (rounds, order) = if *moves == 0 {
-            let counts = format!("{completed} answered operations, {open} of unknown outcome");
+            let counts = format!("{completed} answered operations, {pending} of unknown outcome");
             (format!("{rounds} histories in {seconds} s, all linearizable: {counts}"), "in order")
         } else {
             (format!("{rounds} rounds in {seconds} s, with {moves} moves of ranges"), "in order for each key")
@@ -113,7 +114,7 @@ impl fmt::Display for Report {
         };
         write!(
             formatter,
-            "| all | {all}\n\n\
+            "| all | {all_times}\n\n\
              Times are p50 / p99 in ms of wall time. With fewer than 100 samples, p99 is the maximum.\n\
              Failover: from the fault to the acknowledgement of the first write that began after it.\n\
              Longest pause: the longest time between two acknowledgements in a round.\n\

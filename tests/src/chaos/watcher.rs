@@ -14,7 +14,7 @@ use super::ChaosRng;
 use super::clients::TIMEOUT;
 use super::counter::PREFIX;
 use crate::cluster::Cluster;
-use crate::http::message;
+use crate::http::format_request;
 
 /// The maximum number of events to read before disconnecting.
 const MAX_EVENTS: usize = 40;
@@ -66,37 +66,42 @@ impl Watcher {
     pub(super) fn read_stream(&mut self, limit: usize) {
         let port = self.rng.pick(&self.ports);
         let event_count = 1 + self.rng.below(MAX_EVENTS);
-        self.read(port, event_count.min(limit));
+        self.try_read_events(port, event_count.min(limit));
         sleep(BACK_OFF);
     }
 
-    fn read(&mut self, port: u16, event_count: usize) -> Option<()> {
+    fn try_read_events(&mut self, port: u16, event_count: usize) -> Option<()> {
         let mut stream = TcpStream::connect_timeout(&(Ipv4Addr::LOCALHOST, port).into(), TIMEOUT).ok()?;
         stream.set_read_timeout(Some(TIMEOUT)).ok()?;
-        let resume = self.cursor.as_ref().map(|cursor| format!("Last-Event-ID: {cursor}\r\n")).unwrap_or_default();
-        let headers = format!("Authorization: Bearer {}\r\n{resume}", self.token);
+        let resume_header =
+            self.cursor.as_ref().map(|cursor| format!("Last-Event-ID: {cursor}\r\n")).unwrap_or_default();
+        let headers = format!("Authorization: Bearer {}\r\n{resume_header}", self.token);
         // Use HTTP/1.0 to avoid chunked encoding.
-        let request = message(port, &format!("GET /watch?prefix={PREFIX}"), &headers, "").replacen("/1.1", "/1.0", 1);
+        let request =
+            format_request(port, &format!("GET /watch?prefix={PREFIX}"), &headers, "").replacen("/1.1", "/1.0", 1);
         stream.write_all(request.as_bytes()).ok()?;
+
         let mut reader = BufReader::new(stream);
-        let mut line = || {
+        let mut read_line = || {
             let mut line = String::new();
             reader.read_line(&mut line).ok()?;
             line.strip_suffix('\n').map(|line| line.trim_end().to_owned())
         };
-        let status = line()?;
+        let status = read_line()?;
         match status.split(' ').nth(1)? {
             "200" => self.streams += 1,
             "429" | "503" | "504" => return None,
             _ => panic!("the watch after {:?} got {status}", self.cursor),
         }
         // Skip the response headers.
-        while !line()?.is_empty() {}
+        while !read_line()?.is_empty() {}
+
+        // Read server-sent events. An event has an `id` line and a `data` line, and ends with a blank line.
         let mut id = None;
         let mut change = None;
-        let goal = self.events.len() + event_count;
+        let target_count = self.events.len() + event_count;
         loop {
-            match line()?.split_once(": ") {
+            match read_line()?.split_once(": ") {
                 Some(("id", text)) => id = Some(text.to_owned()),
                 Some(("data", text)) => change = Some(parse_event(text)),
                 _ => {
@@ -107,7 +112,7 @@ impl Watcher {
                     if let Some(event) = change.take() {
                         self.events.push(event);
                     }
-                    if self.events.len() >= goal {
+                    if self.events.len() >= target_count {
                         return Some(());
                     }
                     // Other keys may keep a stream busy forever, so also disconnect at some events without data.
@@ -131,13 +136,14 @@ fn parse_event(data: &str) -> WatchEvent {
     }
 }
 
-/// Compares the events with each key's acknowledged changes. `is_one_log` also requires a total order across keys.
-pub(super) fn check(
+/// Compares the events with each key's acknowledged changes. `is_totally_ordered` also requires a total order
+/// across keys.
+pub(super) fn check_events(
     events: &[WatchEvent],
-    written: &BTreeMap<String, Vec<WatchEvent>>,
-    is_one_log: bool,
+    changes_by_key: &BTreeMap<String, Vec<WatchEvent>>,
+    is_totally_ordered: bool,
 ) -> Result<(), String> {
-    let mut expected: BTreeMap<_, _> = written.iter().map(|(key, changes)| (key, changes.iter())).collect();
+    let mut expected: BTreeMap<_, _> = changes_by_key.iter().map(|(key, changes)| (key, changes.iter())).collect();
     let mut last_revisions = BTreeMap::new();
     for event in events {
         let next = expected.get_mut(&event.key).and_then(Iterator::next);
@@ -147,7 +153,7 @@ pub(super) fn check(
         if !is_expected {
             return Err(format!("the watcher saw {event:?}, and the next change of that key was {next:?}"));
         }
-        let order_scope = if is_one_log { "" } else { event.key.as_str() };
+        let order_scope = if is_totally_ordered { "" } else { event.key.as_str() };
         let previous_revision = last_revisions.insert(order_scope, event.revision).flatten();
         if previous_revision >= event.revision {
             return Err(format!("the watcher saw {event:?} after revision {previous_revision:?}"));
@@ -164,14 +170,17 @@ pub(super) fn check(
 fn check_detects_lost_duplicate_and_reordered_events() {
     let change =
         |key: &str, revision| WatchEvent { key: key.into(), revision: Some(revision), value: Some("v".into()) };
-    let all = [change("a", 1), change("b", 2), change("a", 3)];
-    let written = BTreeMap::from([("a".into(), vec![all[0].clone(), all[2].clone()]), ("b".into(), all[1..2].into())]);
-    let passes = |order: &[usize]| {
-        let events: Vec<_> = order.iter().map(|index| all[*index].clone()).collect();
-        [true, false].map(|is_one_log| check(&events, &written, is_one_log).is_ok())
+    let changes = [change("a", 1), change("b", 2), change("a", 3)];
+    let changes_by_key = BTreeMap::from([
+        ("a".into(), vec![changes[0].clone(), changes[2].clone()]),
+        ("b".into(), changes[1..2].into()),
+    ]);
+    let passes_in_both_modes = |order: &[usize]| {
+        let events: Vec<_> = order.iter().map(|index| changes[*index].clone()).collect();
+        [true, false].map(|is_totally_ordered| check_events(&events, &changes_by_key, is_totally_ordered).is_ok())
     };
-    assert_eq!([passes(&[0, 1, 2]), passes(&[1, 0, 2])], [[true, true], [false, true]]);
+    assert_eq!([passes_in_both_modes(&[0, 1, 2]), passes_in_both_modes(&[1, 0, 2])], [[true, true], [false, true]]);
     for order in [&[0, 1][..], &[0, 2], &[0, 1, 1, 2], &[2, 1, 0]] {
-        assert_eq!(passes(order), [false, false], "{order:?}");
+        assert_eq!(passes_in_both_modes(order), [false, false], "{order:?}");
     }
 }

@@ -7,20 +7,27 @@ use quorumscope_core::protocol::Role;
 use quorumscope_core::record::Command;
 use quorumscope_core::rng::Rng;
 use quorumscope_core::types::{LogIndex, NodeId, Time, TimeDelta};
+use quorumscope_lab::check::linearizable::{self, Verdict};
 use quorumscope_lab::scenario::{Run, Scenario};
 use quorumscope_live::policy::{self, Mode, NodeHealth, PolicyAction};
 
-const SEATS: usize = 5;
+const VOTER_SEATS: usize = 5;
 const PHONES: u32 = 8;
 const TICK: TimeDelta = TimeDelta::from_millis(500);
 
 /// The host considers a phone awake for this long after its last response.
-const NOTICED_AFTER: TimeDelta = TimeDelta::from_millis(3_500);
+const SILENCE_TIMEOUT: TimeDelta = TimeDelta::from_millis(3_500);
+
+/// A node counts as caught up if its commit index is at most this far behind.
+const MAX_LAG_ENTRIES: u64 = 256;
+
+/// The step budget of the linearizability checker.
+const CHECKER_STEP_BUDGET: u64 = 1_000_000;
 
 /// Commits must resume within this many ticks after the voters wake up.
 const RESUME_TICKS: u32 = 80;
 
-struct Class {
+struct Classroom {
     run: Run,
     rng: Rng,
     now: Time,
@@ -31,7 +38,7 @@ struct Class {
     swaps: u32,
 }
 
-impl Class {
+impl Classroom {
     fn new(seed: u64) -> Self {
         let toml = format!(
             "protocol = 'raft'\nnodes = {}\nvoters = 1\nseed = {seed}\nuntil = '600s'\n[protocol-config]\nprofile = 'wan'\n\
@@ -57,7 +64,7 @@ impl Class {
         self.run.simulation().node(node).is_some_and(|state| state.members.is_some())
     }
 
-    fn commit(&self) -> LogIndex {
+    fn highest_commit_index(&self) -> LogIndex {
         self.health
             .iter()
             .filter_map(|health| self.run.simulation().node(health.node))
@@ -67,7 +74,7 @@ impl Class {
     }
 
     /// A phone locks or wakes about every four seconds, and now and then the presenter rotates a seat.
-    fn disturb(&mut self) {
+    fn inject_random_event(&mut self) {
         let index = 1 + self.rng.below(PHONES.into()) as usize;
         let node = self.health[index].node;
         match self.rng.below(40) {
@@ -81,27 +88,38 @@ impl Class {
     fn tick(&mut self) {
         self.now = self.now + TICK;
         self.run.run_until(self.now);
-        let commit = self.commit();
+        if let Some(leader) = self.update_health() {
+            self.apply_policy(leader);
+        }
+    }
+
+    /// Updates the host's view of each node. Returns the leader of the highest term, if there is one.
+    fn update_health(&mut self) -> Option<NodeId> {
+        let commit = self.highest_commit_index();
         let mut leader = None;
         for (health, last_members) in self.health.iter_mut().zip(&mut self.members) {
             let state = self.run.simulation().node(health.node).unwrap();
             health.silent_for =
                 if state.members.is_some() { TimeDelta(0) } else { TimeDelta(health.silent_for.0 + TICK.0) };
-            health.is_responsive = health.silent_for < NOTICED_AFTER;
+            health.is_responsive = health.silent_for < SILENCE_TIMEOUT;
             if let Some(members) = state.members {
-                health.is_caught_up = state.commit.0 > 0 && state.commit.0 + 256 >= commit.0;
+                health.is_caught_up = state.commit.0 > 0 && state.commit.0 + MAX_LAG_ENTRIES >= commit.0;
                 last_members.clone_from(members);
                 if state.status.role == Role::Leader {
                     leader = leader.max(Some((state.status.term, health.node)));
                 }
             }
         }
-        let Some((_, leader)) = leader else { return };
+        leader.map(|(_term, node)| node)
+    }
+
+    /// Carries out the policy's next action.
+    fn apply_policy(&mut self, leader: NodeId) {
         let members = &self.members[leader.0 as usize - 1];
         for health in &mut self.health {
             health.is_demotion_requested &= members.voters.contains(&health.node);
         }
-        match policy::next_action(Mode::Class { seats: SEATS }, members, &self.health, false) {
+        match policy::next_action(Mode::Class { seats: VOTER_SEATS }, members, &self.health, false) {
             Some(PolicyAction::GrantVotingRights(tabs)) => {
                 for tab in tabs.iter() {
                     self.health[tab.0 as usize - 1].may_vote = true;
@@ -110,7 +128,7 @@ impl Class {
             Some(PolicyAction::Change(change)) => {
                 let voters = members.with_change(&change).unwrap().voters;
                 let is_host_alone = voters == [NodeId(1)];
-                let are_all_seats_phones = voters.len() == SEATS && !voters.contains(&NodeId(1));
+                let are_all_seats_phones = voters.len() == VOTER_SEATS && !voters.contains(&NodeId(1));
                 assert!(is_host_alone || are_all_seats_phones, "{voters:?}");
                 self.swaps += change.demote.len() as u32;
                 self.run.command(Command::Reconfigure { node: leader, change }).unwrap();
@@ -120,7 +138,7 @@ impl Class {
     }
 
     /// Wakes each node that holds a seat in some node's log, and no learner. Returns whether a new entry commits.
-    fn resumes(&mut self) -> bool {
+    fn wake_voters_and_await_commit(&mut self) -> bool {
         let highest_stored = self
             .health
             .iter()
@@ -134,7 +152,7 @@ impl Class {
                 self.run.command(Command::Restart(voter)).unwrap();
             }
             self.tick();
-            if Some(self.commit()) > highest_stored {
+            if Some(self.highest_commit_index()) > highest_stored {
                 return true;
             }
         }
@@ -146,28 +164,26 @@ impl Class {
 #[test]
 fn simulated_classrooms_stay_safe_and_recover() {
     let mut swaps = 0;
-    let mut stops = 0;
+    let mut outages = 0;
     for seed in crate::sweep::seeds(0..1_000) {
-        let mut class = Class::new(seed);
+        let mut classroom = Classroom::new(seed);
         for _ in 0..2 {
             for _ in 0..100 {
-                class.disturb();
-                class.tick();
+                classroom.inject_random_event();
+                classroom.tick();
             }
-            if class.run.leader().is_none() {
-                stops += 1;
+            if classroom.run.leader().is_none() {
+                outages += 1;
             }
-            assert!(class.resumes(), "seed {seed}: nothing commits after {:?}", class.now);
+            assert!(classroom.wake_voters_and_await_commit(), "seed {seed}: nothing commits after {:?}", classroom.now);
         }
-        assert_eq!(class.run.simulation().violations(), [], "seed {seed}");
-        let history = class.run.simulation().history();
-        let verdict = quorumscope_lab::check::linearizable::check(history, 1_000_000);
-        assert!(
-            matches!(verdict, quorumscope_lab::check::linearizable::Verdict::Linearizable),
-            "seed {seed}: {verdict:?}"
-        );
-        swaps += class.swaps;
+
+        assert_eq!(classroom.run.simulation().violations(), [], "seed {seed}");
+        let history = classroom.run.simulation().history();
+        let verdict = linearizable::check(history, CHECKER_STEP_BUDGET);
+        assert!(matches!(verdict, Verdict::Linearizable), "seed {seed}: {verdict:?}");
+        swaps += classroom.swaps;
     }
-    println!("{swaps} swaps, {stops} stops");
-    assert!(swaps > 0 && stops > 0, "no class had a swap, or none stopped");
+    println!("{swaps} swaps, {outages} stops");
+    assert!(swaps > 0 && outages > 0, "no class had a swap, or none stopped");
 }

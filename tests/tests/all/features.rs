@@ -25,7 +25,7 @@ fn load_scenario(name: &str) -> Scenario {
     Scenario::from_toml(&text).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
 }
 
-fn run(scenario: &Scenario) -> Run {
+fn run_to_end(scenario: &Scenario) -> Run {
     let mut run = Run::new(scenario).expect("valid settings");
     run.run_to_end();
     run
@@ -60,13 +60,13 @@ fn edit_operations(scenario: &mut Scenario, mut edit: impl FnMut(&mut AnyCommand
 
 /// Delays the leader's entries by its disk latency, as if it wrote them before sending.
 fn write_before_sending(scenario: &mut Scenario) {
-    let entries = |lasting| {
+    let entries_from_leader = |lasting| {
         let from = vec![Selector::Node(NodeId(1))];
         let kind = Some("entries".into());
         MessageTarget::Pattern(Pattern { from, to: vec![], kind, lasting })
     };
-    let hold = StepCommand::Hold(entries(Some(TimeDelta::from_millis(260))));
-    let deliver = StepCommand::Deliver(entries(None));
+    let hold = StepCommand::Hold(entries_from_leader(Some(TimeDelta::from_millis(260))));
+    let deliver = StepCommand::Deliver(entries_from_leader(None));
     scenario.steps.extend([Step::new(Time(1_490_000), hold), Step::new(Time(1_770_000), deliver)]);
     scenario.steps.sort_by_key(|step| step.at);
 }
@@ -77,6 +77,20 @@ fn remove_membership_changes(scenario: &mut Scenario, is_removed: fn(&MemberChan
         Some(StepCommand::Reconfigure { change, .. }) => !is_removed(change),
         _ => true,
     });
+}
+
+fn remove_all_membership_changes(scenario: &mut Scenario) {
+    remove_membership_changes(scenario, |_| true);
+}
+
+fn make_reads_stale(scenario: &mut Scenario) {
+    for step in &mut scenario.steps {
+        if let Some(StepCommand::Read { consistency, .. } | StepCommand::Ask { consistency: Some(consistency), .. }) =
+            &mut step.command
+        {
+            *consistency = ReadConsistency::Stale;
+        }
+    }
 }
 
 /// Makes every node honest.
@@ -116,13 +130,9 @@ const CASES: [Case; 75] = [
     ("pbft-convicted", "no Byzantine node", make_honest),
     ("pbft-convicted", "no evidence collection", |scenario| scenario.settings.pbft.evidence = false),
     ("hotstuff-convicted", "no evidence collection", |scenario| scenario.settings.hotstuff.evidence = false),
-    ("hotstuff-members", "no replacement", |scenario| {
-        scenario.steps.retain(|step| !matches!(step.command, Some(StepCommand::Reconfigure { .. })));
-    }),
+    ("hotstuff-members", "no replacement", remove_all_membership_changes),
     ("hybrid-members", "no Byzantine node", make_honest),
-    ("hybrid-members", "no replacement", |scenario| {
-        scenario.steps.retain(|step| !matches!(step.command, Some(StepCommand::Reconfigure { .. })));
-    }),
+    ("hybrid-members", "no replacement", remove_all_membership_changes),
     ("hybrid-convicted", "no Byzantine node", make_honest),
     ("hybrid-convicted", "no evidence collection", |scenario| scenario.settings.hybrid.bft.evidence = false),
     ("log-repair", "no backtracking", |scenario| scenario.rules_off.push(Rule::BackUpOnConflict)),
@@ -191,20 +201,9 @@ const CASES: [Case; 75] = [
     }),
     ("transfer", "no deadline", |scenario| scenario.rules_off.push(Rule::TransferHasDeadline)),
     ("reads", "no lease", |scenario| scenario.settings.raft.config.check_quorum = false),
-    ("reads", "stale reads only", |scenario| {
-        for step in &mut scenario.steps {
-            if let Some(
-                StepCommand::Read { consistency, .. } | StepCommand::Ask { consistency: Some(consistency), .. },
-            ) = &mut step.command
-            {
-                *consistency = ReadConsistency::Stale;
-            }
-        }
-    }),
+    ("reads", "stale reads only", make_reads_stale),
     ("reads", "unconfirmed reads", |scenario| scenario.rules_off.push(Rule::ReadIndexConfirmsLeadership)),
-    ("members", "no membership change", |scenario| {
-        scenario.steps.retain(|step| !matches!(step.command, Some(StepCommand::Reconfigure { .. })));
-    }),
+    ("members", "no membership change", remove_all_membership_changes),
     ("members", "no joint configuration", |scenario| scenario.rules_off.push(Rule::JointConsensus)),
     ("members", "no automatic exit from the joint configuration", |scenario| scenario.rules_off.push(Rule::AutoLeave)),
     ("zones", "no zones", |scenario| scenario.zones.clear()),
@@ -233,9 +232,7 @@ const CASES: [Case; 75] = [
     ("edge", "an edge that never leaves", |scenario| {
         remove_membership_changes(scenario, |change| !change.remove.is_empty());
     }),
-    ("observers", "no observers", |scenario| {
-        scenario.steps.retain(|step| !matches!(step.command, Some(StepCommand::Reconfigure { .. })));
-    }),
+    ("observers", "no observers", remove_all_membership_changes),
     ("observers", "learners in their place", |scenario| {
         for step in &mut scenario.steps {
             if let Some(StepCommand::Reconfigure { change: MemberChange { add, observe, .. }, .. }) = &mut step.command
@@ -245,16 +242,7 @@ const CASES: [Case; 75] = [
         }
     }),
     ("observers", "observers that prove who leads", |scenario| scenario.rules_off.push(Rule::VotersConfirm)),
-    ("observers", "reads that promise nothing", |scenario| {
-        for step in &mut scenario.steps {
-            if let Some(
-                StepCommand::Read { consistency, .. } | StepCommand::Ask { consistency: Some(consistency), .. },
-            ) = &mut step.command
-            {
-                *consistency = ReadConsistency::Stale;
-            }
-        }
-    }),
+    ("observers", "reads that promise nothing", make_reads_stale),
     ("snapshot", "no snapshots", |scenario| {
         scenario.steps.retain(|step| !matches!(step.command, Some(StepCommand::Snapshot(_))));
     }),
@@ -294,10 +282,10 @@ fn feature_scenarios_fail_without_their_feature() {
     let mut still_passing = Vec::new();
     for (name, description, disable_feature) in CASES.into_iter().step_by(sweep::stride()) {
         let mut scenario = load_scenario(name);
-        let original = run(&scenario);
+        let original = run_to_end(&scenario);
         assert!(original.succeeded(), "{name}: {:?} {:?}", original.error(), original.expectations());
         disable_feature(&mut scenario);
-        if run(&scenario).succeeded() {
+        if run_to_end(&scenario).succeeded() {
             still_passing.push(format!("{name} still passes with {description}"));
         }
     }
@@ -308,7 +296,7 @@ fn feature_scenarios_fail_without_their_feature() {
 /// commits the requests.
 #[test]
 fn each_profile_elects_leader_and_commits() {
-    let links = |profile| match profile {
+    let latency_range_ms = |profile| match profile {
         raft::Profile::Lan => (5, 15),
         raft::Profile::Wan => (50, 150),
         raft::Profile::Throughput => (1, 5),
@@ -318,18 +306,20 @@ fn each_profile_elects_leader_and_commits() {
     {
         let mut scenario = Scenario::new(ProtocolName::Raft, 5, seed);
         scenario.settings.raft = quorumscope_lab::protocols::raft::setup::Settings::from_profile(profile);
-        let (shortest, longest) = links(profile);
+        let (shortest, longest) = latency_range_ms(profile);
         scenario.network.latency = (TimeDelta::from_millis(shortest), TimeDelta::from_millis(longest));
         let election_deadline = Time(scenario.settings.raft.config.election_timeout.1.0 * 4);
         scenario.until = Time(election_deadline.0 * 5);
         let operation = Operation::Set { key: "x".into(), value: "1".into() };
         let proposal = StepCommand::Propose { to: Some(Selector::Leader), operation: operation.encode() };
         scenario.steps = vec![Step::new(election_deadline, proposal)];
+
         let mut run = Run::new(&scenario).expect("valid settings");
         run.set_recording(false);
         run.run_until(election_deadline);
         let leader = run.leader();
         run.run_to_end();
+
         let term = |node| run.simulation().node(node).map(|state| state.status.term);
         let name = profile.name();
         let simulation = run.simulation();
@@ -344,32 +334,32 @@ fn each_profile_elects_leader_and_commits() {
 }
 
 /// A run of five nodes in which one follower's outgoing or incoming links are cut from about 1.5 s to 6 s.
-fn with_one_way_cut(seed: u64) -> (Scenario, Time) {
+fn one_way_cut_scenario(seed: u64) -> (Scenario, Time) {
     let mut rng = Rng::new(seed, 1);
     let mut scenario = Scenario::new(ProtocolName::Raft, 5, seed);
     scenario.until = Time(8_000_000);
     let isolated = vec![Selector::Bound("lonely".into())];
-    let rest = vec![Selector::Rest];
-    let (from, to) = if rng.below(2) == 0 { (rest, isolated) } else { (isolated, rest) };
-    let cut = Time(1_500_000 + rng.below(500_000));
+    let other_nodes = vec![Selector::Rest];
+    let (from, to) = if rng.below(2) == 0 { (other_nodes, isolated) } else { (isolated, other_nodes) };
+    let cut_time = Time(1_500_000 + rng.below(500_000));
     let bind = vec![("lonely".into(), Selector::AnyFollower)];
     scenario.steps = vec![
-        Step { bind, ..Step::new(cut, StepCommand::Cut(Links::one_way(from, to))) },
+        Step { bind, ..Step::new(cut_time, StepCommand::Cut(Links::one_way(from, to))) },
         Step::new(Time(6_000_000), StepCommand::Heal),
     ];
-    (scenario, cut)
+    (scenario, cut_time)
 }
 
 /// Whether the leader from before the cut leads at the end, and in the same term.
-fn keeps_its_leader(scenario: &Scenario, cut: Time) -> bool {
+fn leader_survives_cut(scenario: &Scenario, cut_time: Time) -> bool {
     let mut run = Run::new(scenario).expect("valid scenario");
     run.set_recording(false);
-    run.run_until(Time(cut.0 - 1));
+    run.run_until(Time(cut_time.0 - 1));
     let leader = run.leader().expect("there is a leader before the cut");
     let term = |run: &Run| run.simulation().node(leader).map(|state| state.status.term);
-    let before = term(&run);
+    let term_before_cut = term(&run);
     run.run_to_end();
-    (run.leader(), term(&run)) == (Some(leader), before)
+    (run.leader(), term(&run)) == (Some(leader), term_before_cut)
 }
 
 /// Thesis §6.2, §9.6: without loss, and with heartbeat + delay below the shortest timeout, a node that cannot receive
@@ -377,8 +367,8 @@ fn keeps_its_leader(scenario: &Scenario, cut: Time) -> bool {
 #[test]
 fn one_way_link_does_not_disrupt_leader() {
     for seed in sweep::seeds(0..300) {
-        let (scenario, cut) = with_one_way_cut(seed);
-        assert!(keeps_its_leader(&scenario, cut), "seed {seed}");
+        let (scenario, cut_time) = one_way_cut_scenario(seed);
+        assert!(leader_survives_cut(&scenario, cut_time), "seed {seed}");
     }
 }
 
@@ -386,10 +376,10 @@ fn one_way_link_does_not_disrupt_leader() {
 #[test]
 fn one_way_link_disrupts_leader_without_guards() {
     let is_deposed = |seed: &u64| {
-        let (mut scenario, cut) = with_one_way_cut(*seed);
+        let (mut scenario, cut_time) = one_way_cut_scenario(*seed);
         scenario.settings.raft.config.pre_vote = false;
         scenario.settings.raft.config.check_quorum = false;
-        !keeps_its_leader(&scenario, cut)
+        !leader_survives_cut(&scenario, cut_time)
     };
     let deposed = (0..100).filter(is_deposed).count();
     assert!(deposed >= 40, "only {deposed} of 100 deposed; expected about half");

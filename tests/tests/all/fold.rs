@@ -19,15 +19,15 @@ use crate::heavy::{SWEEPS, Sweep};
 fn folded_records_match_simulator_state() {
     for sweep in &SWEEPS {
         // Every second seed runs on a separate thread, because the gate waits for this test.
-        let (even, odd) = thread::scope(|scope| {
-            let odd = scope.spawn(|| compare_all(sweep, 1));
-            (compare_all(sweep, 0), odd.join().unwrap_or_else(|panic| resume_unwind(panic)))
+        let (even_stats, odd_stats) = thread::scope(|scope| {
+            let odd_stats = scope.spawn(|| compare_seeds_with_parity(sweep, 1));
+            (compare_seeds_with_parity(sweep, 0), odd_stats.join().unwrap_or_else(|panic| resume_unwind(panic)))
         });
-        let mut coverage = even.coverage;
-        coverage.add(&odd.coverage);
-        println!("{}: {} views compared", sweep.protocol.name(), even.compared + odd.compared);
+        let mut coverage = even_stats.coverage;
+        coverage.add(&odd_stats.coverage);
+        println!("{}: {} views compared", sweep.protocol.name(), even_stats.views_compared + odd_stats.views_compared);
         // A few seeds cannot cover every fault.
-        let has_few_seeds = sweep.folded < 100 || !crate::sweep::is_full_tier();
+        let has_few_seeds = sweep.folded_seeds < 100 || !crate::sweep::is_full_tier();
         let required_faults = if has_few_seeds { Vec::new() } else { Profile::Heavy.required_counters(sweep.protocol) };
         let missing_faults: Vec<_> =
             coverage.iter().filter(|(name, count)| required_faults.contains(name) && *count == 0).collect();
@@ -37,18 +37,18 @@ fn folded_records_match_simulator_state() {
 
 #[derive(Default)]
 struct FoldStats {
-    compared: u64,
+    views_compared: u64,
     coverage: Coverage,
 }
 
-fn compare_all(sweep: &Sweep, parity: u64) -> FoldStats {
+fn compare_seeds_with_parity(sweep: &Sweep, parity: u64) -> FoldStats {
     let mut stats = FoldStats::default();
-    for seed in crate::sweep::seeds(0..sweep.folded).filter(|seed| seed % 2 == parity) {
-        let mut run = sweep.run(seed, Scheme::Cheap);
+    for seed in crate::sweep::seeds(0..sweep.folded_seeds).filter(|seed| seed % 2 == parity) {
+        let mut run = sweep.start_run(seed, Scheme::Cheap);
         let mut view = View::default();
         loop {
-            compare(&mut run, &mut view, seed);
-            stats.compared += 1;
+            fold_and_compare(&mut run, &mut view, seed);
+            stats.views_compared += 1;
             if !run.step() {
                 break;
             }
@@ -59,17 +59,17 @@ fn compare_all(sweep: &Sweep, parity: u64) -> FoldStats {
     stats
 }
 
-fn compare(run: &mut Run, view: &mut View, seed: u64) {
+fn fold_and_compare(run: &mut Run, view: &mut View, seed: u64) {
     for record in run.take_records() {
         view.fold(&record);
     }
     if !run.simulation().matches_view(view) {
         let world = run.simulation().view();
-        panic!("seed {seed} at {}: {}", world.at, difference(view, &world));
+        panic!("seed {seed} at {}: {}", world.at, describe_difference(view, &world));
     }
 }
 
-fn difference(fold: &View, world: &View) -> String {
+fn describe_difference(fold: &View, world: &View) -> String {
     if let Some((id, node)) = world.nodes.iter().find(|(id, node)| fold.nodes.get(id) != Some(node)) {
         return format!("{id}: fold {:#?}\nworld {node:#?}", fold.nodes.get(id));
     }

@@ -17,10 +17,10 @@ fn golden_file(sweep: &Sweep) -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR")).join(name)
 }
 
-fn digests(sweep: &Sweep, recording: bool) -> String {
+fn compute_digest_lines(sweep: &Sweep, recording: bool) -> String {
     let mut lines = format!("# seed, signer, digest, events: runs of {} nodes with heavy faults\n", sweep.nodes);
-    for (seed, signer) in sweep.named() {
-        let mut run = sweep.run(seed, signer);
+    for (seed, signer) in sweep.golden_runs() {
+        let mut run = sweep.start_run(seed, signer);
         run.set_recording(recording);
         while run.step() {
             drop(run.take_records());
@@ -37,19 +37,23 @@ fn digests(sweep: &Sweep, recording: bool) -> String {
 #[test]
 fn heavy_runs_match_digests_with_and_without_recording() {
     for sweep in SWEEPS.iter().step_by(sweep::stride()) {
-        let unrecorded = digests(sweep, false);
-        assert!(!sweep::is_full_tier() || unrecorded == digests(sweep, true), "recording must not change a run");
-        if sweep::is_full_tier() && std::env::var_os("BLESS").is_some() {
-            std::fs::write(golden_file(sweep), &unrecorded).expect("the golden directory is writable");
-        }
-        let expected = std::fs::read_to_string(golden_file(sweep)).expect("the golden file exists");
-        let changed: Vec<_> =
-            unrecorded.lines().filter(|line| expected.lines().all(|golden_line| golden_line != *line)).collect();
+        let unrecorded_lines = compute_digest_lines(sweep, false);
         assert!(
-            changed.is_empty() && (!sweep::is_full_tier() || expected == unrecorded),
+            !sweep::is_full_tier() || unrecorded_lines == compute_digest_lines(sweep, true),
+            "recording must not change a run"
+        );
+        if sweep::is_full_tier() && std::env::var_os("BLESS").is_some() {
+            std::fs::write(golden_file(sweep), &unrecorded_lines).expect("the golden directory is writable");
+        }
+
+        let expected = std::fs::read_to_string(golden_file(sweep)).expect("the golden file exists");
+        let changed_lines: Vec<_> =
+            unrecorded_lines.lines().filter(|line| expected.lines().all(|golden_line| golden_line != *line)).collect();
+        assert!(
+            changed_lines.is_empty() && (!sweep::is_full_tier() || expected == unrecorded_lines),
             "{} digests changed, first {:?}; if that is meant: BLESS=1 ./test all -p tests parity",
-            changed.len(),
-            changed.first(),
+            changed_lines.len(),
+            changed_lines.first(),
         );
     }
 }
@@ -58,7 +62,8 @@ fn heavy_runs_match_digests_with_and_without_recording() {
 fn replay_in_package(platform: &str) {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
     assert!(root.join("target/package").is_dir(), "build the package first: cargo xtask package");
-    let scenarios = SWEEPS.iter().flat_map(|sweep| sweep.named().map(|(seed, signer)| sweep.run(seed, signer)));
+    let scenarios =
+        SWEEPS.iter().flat_map(|sweep| sweep.golden_runs().map(|(seed, signer)| sweep.start_run(seed, signer)));
     let scenarios: Vec<_> = scenarios.map(|run| run.scenario().to_toml()).collect();
     let file = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("golden-{platform}.json"));
     std::fs::write(&file, json!({ "scenarios": scenarios }).to_string()).unwrap();
@@ -67,6 +72,7 @@ fn replay_in_package(platform: &str) {
     let output = Command::new("node").arg(script).arg(platform).arg(file).output().unwrap();
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     let replay: Value = serde_json::from_slice(&output.stdout).unwrap();
+
     let mut runs = replay["runs"].as_array().unwrap().iter();
     for sweep in &SWEEPS {
         for expected in std::fs::read_to_string(golden_file(sweep)).unwrap().lines().skip(1) {

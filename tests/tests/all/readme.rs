@@ -3,10 +3,10 @@
 const TUTORIAL: &str = include_str!("../../../docs/tutorials/state-machine.md");
 
 /// Asserts that `source` contains each block of `guide` that has this info string, apart from indentation.
-fn assert_blocks_come_from(source: &str, guide: &str, info: &str) {
-    let unindented = |code: &str| code.lines().map(str::trim_start).collect::<Vec<_>>().join("\n");
-    for block in guide.split(&format!("```{info}\n")).skip(1).filter_map(|rest| rest.split("```").next()) {
-        assert!(unindented(source).contains(&unindented(block)), "no example or test contains this code:\n{block}");
+fn assert_blocks_come_from(source: &str, guide: &str, info_string: &str) {
+    let unindent = |code: &str| code.lines().map(str::trim_start).collect::<Vec<_>>().join("\n");
+    for block in guide.split(&format!("```{info_string}\n")).skip(1).filter_map(|rest| rest.split("```").next()) {
+        assert!(unindent(source).contains(&unindent(block)), "no example or test contains this code:\n{block}");
     }
 }
 
@@ -18,17 +18,17 @@ fn library_guide_matches_the_example() {
 
 #[test]
 fn state_machine_guides_show_only_compiled_code() {
-    let bank = include_str!("../../../node/examples/bank.rs");
-    assert!(bank.lines().count() <= 40, "the example must stay short");
+    let bank_example = include_str!("../../../node/examples/bank.rs");
+    assert!(bank_example.lines().count() <= 40, "the example must stay short");
     for readme in [include_str!("../../../README.md"), include_str!("../../../node/README.md")] {
-        assert!(readme.contains(bank), "copy node/examples/bank.rs into the READMEs");
-        assert_blocks_come_from(bank, readme, "rust");
+        assert!(readme.contains(bank_example), "copy node/examples/bank.rs into the READMEs");
+        assert_blocks_come_from(bank_example, readme, "rust");
     }
-    assert!(TUTORIAL.contains(bank), "copy node/examples/bank.rs into the tutorial");
+    assert!(TUTORIAL.contains(bank_example), "copy node/examples/bank.rs into the tutorial");
     // The tutorial's other blocks are doctests.
     assert_blocks_come_from(include_str!("../../../node/src/node/tests/tutorial.rs"), TUTORIAL, "rust,ignore");
-    let upgrade = include_str!("../../../docs/how-to/upgrade-a-state-machine.md");
-    assert_blocks_come_from(include_str!("../../../node/src/node/tests/upgrade/queue.rs"), upgrade, "rust");
+    let upgrade_guide = include_str!("../../../docs/how-to/upgrade-a-state-machine.md");
+    assert_blocks_come_from(include_str!("../../../node/src/node/tests/upgrade/queue.rs"), upgrade_guide, "rust");
 }
 
 /// rustdoc shows the tutorial too, and cannot resolve relative links. The site makes these links local again.

@@ -15,11 +15,16 @@ fn regression_scenarios_pass() {
     let mut paths: Vec<_> = files.map(|file| file.expect("a file").path()).collect();
     paths.sort();
     assert!(!paths.is_empty(), "the directory is empty");
+
     for path in paths.into_iter().step_by(crate::sweep::stride()) {
         let text = std::fs::read_to_string(&path).expect("the input is readable");
         let scenario = Scenario::from_toml(&text).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
+
+        // No property may be violated.
         let outcome = explore(&scenario).expect("valid scenario");
         assert!(!outcome.failed() && !outcome.undecided, "{}: {:?}", path.display(), outcome.violations);
+
+        // The file's own expectations must hold too.
         let mut run = Run::new(&scenario).expect("valid scenario");
         run.set_recording(false);
         run.run_to_end();

@@ -6,7 +6,7 @@ use quorumscope_core::types::LogIndex;
 use quorumscope_lab::scenario::{Run, Scenario, StepCommand};
 use quorumscope_lab::view::View;
 
-fn scenario() -> Scenario {
+fn load_snapshot_scenario() -> Scenario {
     let path = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../scenarios/snapshot.toml");
     let text = std::fs::read_to_string(&path).expect("the scenario exists");
     Scenario::from_toml(&text).expect("the input is readable")
@@ -14,10 +14,11 @@ fn scenario() -> Scenario {
 
 #[test]
 fn snapshot_threshold_bounds_logs_without_losing_entries() {
-    let mut scenario = scenario();
+    let mut scenario = load_snapshot_scenario();
     scenario.steps.retain(|step| !matches!(step.command, Some(StepCommand::Snapshot(_))));
     scenario.settings.raft.config.snapshots.threshold = 4;
     scenario.expect.clear();
+
     let mut run = Run::new(&scenario).expect("valid settings");
     let mut view = View::default();
     while run.step() {
@@ -25,11 +26,12 @@ fn snapshot_threshold_bounds_logs_without_losing_entries() {
             view.fold(record);
         }
     }
+
     for (id, node) in &view.nodes {
         assert!(node.log.len() <= 6 && node.base.index > LogIndex(0), "{id} holds {} entries", node.log.len());
         assert_eq!(node.term_at(node.base.index), Some(node.base.term), "{id}");
         assert_eq!(node.entry(node.base.index), None, "{id}");
     }
-    let decided = run.simulation().decided().len() as u64;
-    assert!((1..=decided).all(|index| run.simulation().decided_entry(LogIndex(index)).is_some()));
+    let decided_count = run.simulation().decided().len() as u64;
+    assert!((1..=decided_count).all(|index| run.simulation().decided_entry(LogIndex(index)).is_some()));
 }

@@ -16,15 +16,15 @@ fn witness_dir() -> PathBuf {
 }
 
 /// The witness's file name. Rules of protocols other than Raft are prefixed with the protocol's name.
-fn short_name(rule: Rule) -> String {
+fn witness_file_stem(rule: Rule) -> String {
     match rule.name().split_once('.') {
         Some(("raft" | "session", name)) => name.into(),
         _ => rule.name().replace('.', "-"),
     }
 }
 
-fn witness(rule: Rule) -> Scenario {
-    let path = witness_dir().join(format!("{}.toml", short_name(rule)));
+fn load_witness(rule: Rule) -> Scenario {
+    let path = witness_dir().join(format!("{}.toml", witness_file_stem(rule)));
     let text = std::fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
     Scenario::from_toml(&text).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
 }
@@ -64,7 +64,7 @@ fn witnessed_rules() -> impl Iterator<Item = Rule> {
     ProtocolName::switchable_rules().filter(|rule| UNIT_TESTED_RULES.iter().all(|(unit_tested, _)| unit_tested != rule))
 }
 
-fn kind(rule: Rule) -> &'static str {
+fn kind_name(rule: Rule) -> &'static str {
     match rule.kind() {
         RuleKind::Safety => "safety",
         RuleKind::Liveness => "liveness",
@@ -72,7 +72,7 @@ fn kind(rule: Rule) -> &'static str {
 }
 
 /// The cells of a rule's single row in `docs/reference/rules.md`.
-fn row(text: &str, rule: Rule) -> Vec<String> {
+fn documented_row(text: &str, rule: Rule) -> Vec<String> {
     let prefix = format!("| `{}` |", rule.name());
     let rows: Vec<_> = text.lines().filter(|line| line.starts_with(&prefix)).collect();
     let [row] = rows.as_slice() else {
@@ -81,23 +81,23 @@ fn row(text: &str, rule: Rule) -> Vec<String> {
     row.split('|').map(|cell| cell.trim().to_owned()).collect()
 }
 
-fn list_of_rules() -> String {
+fn read_rule_reference() -> String {
     let path = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../docs/reference/rules.md");
     std::fs::read_to_string(&path).expect("docs/reference/rules.md")
 }
 
-/// All source files of `core`.
-fn sources(dir: &Path, texts: &mut Vec<String>) {
+/// Appends the text of each Rust file below `dir` to `texts`.
+fn collect_rust_sources(dir: &Path, texts: &mut Vec<String>) {
     for entry in std::fs::read_dir(dir).expect("a source directory").map(|entry| entry.expect("an entry").path()) {
         if entry.is_dir() {
-            sources(&entry, texts);
+            collect_rust_sources(&entry, texts);
         } else if entry.extension().is_some_and(|extension| extension == "rs") {
             texts.push(std::fs::read_to_string(&entry).expect("a source file"));
         }
     }
 }
 
-fn run(scenario: &Scenario) -> Run {
+fn run_to_end(scenario: &Scenario) -> Run {
     let mut run = Run::new(scenario).expect("valid settings");
     run.run_to_end();
     assert_eq!(run.error(), None, "{}", scenario.name);
@@ -108,7 +108,7 @@ fn run(scenario: &Scenario) -> Run {
 #[test]
 fn each_witness_disables_exactly_its_rule() {
     for rule in witnessed_rules() {
-        let scenario = witness(rule);
+        let scenario = load_witness(rule);
         let mut disabled_rules: Vec<_> = masking_rules(rule).iter().copied().chain([rule]).collect();
         disabled_rules.sort_unstable();
         assert_eq!(scenario.rules_off, disabled_rules, "{}", scenario.name);
@@ -122,26 +122,27 @@ fn each_witness_disables_exactly_its_rule() {
 
 #[test]
 fn rules_without_witness_have_documented_unit_test() {
-    let text = list_of_rules();
-    let mut core = Vec::new();
-    sources(&PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../core"), &mut core);
+    let text = read_rule_reference();
+    let mut core_sources = Vec::new();
+    collect_rust_sources(&PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../core"), &mut core_sources);
     for (rule, test) in UNIT_TESTED_RULES {
         // The test may be generic over protocols.
         let signatures = [format!("fn {test}("), format!("fn {test}<")];
         let defines_test = |source: &String| signatures.iter().any(|prefix| source.contains(prefix));
         let tests_rule = |source: &String| defines_test(source) && source.contains(&format!("Rule::{rule:?}"));
-        assert!(core.iter().any(tests_rule), "{test} and {} in one file", rule.name());
-        let cells = row(&text, rule);
-        assert_eq!((cells.len(), cells[2].as_str()), (6, kind(rule)), "{cells:?}");
+        assert!(core_sources.iter().any(tests_rule), "{test} and {} in one file", rule.name());
+
+        let cells = documented_row(&text, rule);
+        assert_eq!((cells.len(), cells[2].as_str()), (6, kind_name(rule)), "{cells:?}");
         assert_eq!(cells[3], format!("`{test}`"));
         assert!(!cells[4].is_empty(), "{} gives a reason", rule.name());
     }
 }
 
 /// The section of the list with this heading, as the cells of its rows.
-fn section(text: &str, heading: &str) -> Vec<Vec<String>> {
-    let (_, after) = text.split_once(heading).expect("the section exists");
-    let lines = after.lines().take_while(|line| !line.starts_with("## "));
+fn table_rows_in_section(text: &str, heading: &str) -> Vec<Vec<String>> {
+    let (_, section) = text.split_once(heading).expect("the section exists");
+    let lines = section.lines().take_while(|line| !line.starts_with("## "));
     let rows = lines.filter(|line| line.starts_with("| ")).skip(2);
     rows.map(|row| row.split('|').map(|cell| cell.trim().to_owned()).collect()).collect()
 }
@@ -149,18 +150,18 @@ fn section(text: &str, heading: &str) -> Vec<Vec<String>> {
 #[test]
 fn known_traps_reference_existing_rules_or_tests() {
     let text = include_str!("../../../docs/reference/traps.md");
-    let mut code = Vec::new();
+    let mut sources = Vec::new();
     for dir in ["../core", "../federation/core", "../node/src", "../node/server/src", "../federation/server/src"] {
-        sources(&PathBuf::from(env!("CARGO_MANIFEST_DIR")).join(dir), &mut code);
+        collect_rust_sources(&PathBuf::from(env!("CARGO_MANIFEST_DIR")).join(dir), &mut sources);
     }
-    let rows = ["## Raft", "## Byzantine", "## Storage"].map(|heading| section(text, heading)).concat();
+    let rows = ["## Raft", "## Byzantine", "## Storage"].map(|heading| table_rows_in_section(text, heading)).concat();
     assert!(rows.len() > 50, "{} rows", rows.len());
     for cells in rows {
         let [_, _, mistake, guards, _] = cells.as_slice() else { panic!("three cells: {cells:?}") };
         for guard in guards.split(", ") {
             let name = guard.strip_prefix('`').and_then(|rest| rest.strip_suffix('`')).expect("a name in backticks");
             let signatures = [format!("fn {name}("), format!("fn {name}<")];
-            let is_test = || code.iter().any(|source| signatures.iter().any(|prefix| source.contains(prefix)));
+            let is_test = || sources.iter().any(|source| signatures.iter().any(|prefix| source.contains(prefix)));
             assert!(Rule::named(name).is_some() || is_test(), "{mistake}: there is no {name}");
         }
     }
@@ -169,8 +170,8 @@ fn known_traps_reference_existing_rules_or_tests() {
 #[test]
 fn witnesses_violate_property_with_rule_disabled() {
     for rule in witnessed_rules().step_by(crate::sweep::stride()) {
-        let scenario = witness(rule);
-        let run = run(&scenario);
+        let scenario = load_witness(rule);
+        let run = run_to_end(&scenario);
         let failed: Vec<_> = run.expectations().iter().filter(|result| result.held != Some(true)).collect();
         assert!(run.succeeded(), "{} off: {failed:?}; broken: {:#?}", rule.name(), run.simulation().violations());
     }
@@ -179,10 +180,10 @@ fn witnesses_violate_property_with_rule_disabled() {
 #[test]
 fn witnesses_pass_with_rule_enabled() {
     for rule in witnessed_rules().step_by(crate::sweep::stride()) {
-        let mut scenario = witness(rule);
+        let mut scenario = load_witness(rule);
         scenario.rules_off = masking_rules(rule).to_vec();
         scenario.expect.clear();
-        let run = run(&scenario);
+        let run = run_to_end(&scenario);
         assert_eq!(run.simulation().violations(), [], "{} on", rule.name());
         let verdict = linearizable::check(run.simulation().history(), LINEARIZABILITY_BUDGET);
         assert_eq!(verdict, Verdict::Linearizable, "{} on", rule.name());
@@ -192,14 +193,14 @@ fn witnesses_pass_with_rule_enabled() {
 #[test]
 fn liveness_witnesses_make_progress_with_rule_enabled() {
     for rule in witnessed_rules().filter(|rule| rule.kind() == RuleKind::Liveness).step_by(crate::sweep::stride()) {
-        let mut scenario = witness(rule);
-        let named: Vec<_> = scenario.expect.iter().flat_map(|expect| expect.facts.clone()).collect();
-        assert_eq!(named, [Fact::Violation(Some(property::LIVENESS.into()))], "{}", rule.name());
+        let mut scenario = load_witness(rule);
+        let expected_facts: Vec<_> = scenario.expect.iter().flat_map(|expect| expect.facts.clone()).collect();
+        assert_eq!(expected_facts, [Fact::Violation(Some(property::LIVENESS.into()))], "{}", rule.name());
         scenario.rules_off = masking_rules(rule).to_vec();
         for expect in &mut scenario.expect {
             expect.facts = vec![Fact::Live];
         }
-        let run = run(&scenario);
+        let run = run_to_end(&scenario);
         assert!(run.until() >= run.fault_free_period().deadline(), "{} is judged after the bound", rule.name());
         assert!(run.succeeded(), "{} on: {:?}", rule.name(), run.expectations());
     }
@@ -208,7 +209,7 @@ fn liveness_witnesses_make_progress_with_rule_enabled() {
 #[test]
 fn safety_witnesses_name_safety_properties() {
     for rule in witnessed_rules().filter(|rule| rule.kind() == RuleKind::Safety) {
-        let scenario = witness(rule);
+        let scenario = load_witness(rule);
         let liveness = Fact::Violation(Some(property::LIVENESS.into()));
         assert!(scenario.expect.iter().all(|expect| !expect.facts.contains(&liveness)), "{}", rule.name());
     }

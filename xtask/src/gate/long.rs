@@ -65,6 +65,6 @@ pub const SWEEPS: &[(&str, &str)] = &[
 ];
 
 /// Whether a test of the crate in `dir` is a long sweep.
-pub fn contains(dir: &Path, test: &str) -> bool {
+pub fn is_long_sweep(dir: &Path, test: &str) -> bool {
     SWEEPS.iter().any(|(listed, prefix)| dir == Path::new(listed) && test.starts_with(prefix))
 }

@@ -15,7 +15,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
 
 /// The number of slowest tests that a run lists.
-const SLOWEST: usize = 10;
+const SLOWEST_TESTS_LISTED: usize = 10;
 
 /// How tests are built and run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -60,7 +60,7 @@ pub enum Group {
 
 impl Group {
     /// Classifies a test. `dir` is the directory of its crate, relative to the repository.
-    fn of(dir: &Path, test: &str) -> Self {
+    fn classify(dir: &Path, test: &str) -> Self {
         if dir == Path::new("tests") {
             return match test.split("::").next() {
                 // The simulated tests may start before the npm package is built.
@@ -71,21 +71,21 @@ impl Group {
                 _ => Self::RealTime,
             };
         }
-        let simulated = ["analyzer", "core", "federation/core", "federation/lab", "lab", "wasm", "web"];
-        if simulated.iter().any(|parent| dir.starts_with(parent)) { Self::Simulated } else { Self::RealTime }
+        let simulated_dirs = ["analyzer", "core", "federation/core", "federation/lab", "lab", "wasm", "web"];
+        if simulated_dirs.iter().any(|parent| dir.starts_with(parent)) { Self::Simulated } else { Self::RealTime }
     }
 }
 
 /// Runs the quick tier of the workspace's default members, except [`quick::SKIPPED_CRATES`].
-pub fn quick_tier() -> Result<()> {
-    let members = members()?;
+pub fn run_quick_tier() -> Result<()> {
+    let members = workspace_members()?;
     let mut selection = Vec::new();
     for member in &members {
         if member.is_default && !quick::SKIPPED_CRATES.contains(&member.dir.as_str()) {
             selection.extend(["-p", &member.package]);
         }
     }
-    let result = run_quick(build(Tier::Quick, &selection)?);
+    let result = run_quick(build_suites(Tier::Quick, &selection)?);
     println!("skipped: the crates {}; `./test -p CRATE` tests one", quick::SKIPPED_CRATES.join(", "));
     result
 }
@@ -98,8 +98,8 @@ pub fn build_full_tier() -> Result<()> {
 
 /// Compiles the tests of all default members for the full tier. Fails if a list of tests has a stale entry.
 fn build_workspace() -> Result<Vec<Suite>> {
-    let suites = build(Tier::Full, &["--features=xtask/run"])?;
-    let stale = quick::stale_patterns(&names(&suites));
+    let suites = build_suites(Tier::Full, &["--features=xtask/run"])?;
+    let stale = quick::stale_patterns(&test_names(&suites));
     ensure!(stale.is_empty(), "no test matches `{}`; update xtask/src/gate/quick.rs", stale.join("`, `"));
     for (dir, prefix) in long::SWEEPS {
         let mut tests = suites.iter().filter(|suite| suite.dir == Path::new(dir)).flat_map(|suite| &suite.tests);
@@ -112,31 +112,31 @@ fn build_workspace() -> Result<Vec<Suite>> {
 }
 
 /// Runs the long sweeps with all their seeds.
-pub fn long_sweeps() -> Result<()> {
+pub fn run_long_sweeps() -> Result<()> {
     let mut suites = build_workspace()?;
     for suite in &mut suites {
-        suite.tests.retain(|test| long::contains(&suite.dir, test));
+        suite.tests.retain(|test| long::is_long_sweep(&suite.dir, test));
     }
     build_prerequisites(Tier::Full, &suites)?;
-    run_all(suites, 1)
+    run_suites(suites, 1)
 }
 
 /// Runs one group of the full tier, with the short variant of each long sweep.
-pub fn group(group: Group) -> Result<()> {
+pub fn run_group(group: Group) -> Result<()> {
     let mut suites = Vec::new();
     for suite in build_workspace()? {
-        let selected = suite.tests.iter().filter(|test| Group::of(&suite.dir, test) == group).cloned();
-        let (shortened, whole) = selected.partition(|test| long::contains(&suite.dir, test));
+        let selected = suite.tests.iter().filter(|test| Group::classify(&suite.dir, test) == group).cloned();
+        let (shortened, full_length) = selected.partition(|test| long::is_long_sweep(&suite.dir, test));
         suites.push(Suite { tests: shortened, has_short_sweeps: true, ..suite.clone() });
-        suites.push(Suite { tests: whole, ..suite });
+        suites.push(Suite { tests: full_length, ..suite });
     }
     build_prerequisites(Tier::Full, &suites)?;
     // A second executable uses the cores that the first one leaves idle, while its tests wait or its last test runs.
-    run_all(suites, 2)
+    run_suites(suites, 2)
 }
 
 /// Runs the doctests, and the tests of the core's example.
-pub fn doctests() -> Result<()> {
+pub fn run_doctests() -> Result<()> {
     let test =
         |target| paths::run(&mut paths::cargo(&["test", "--locked", "--profile=sweep", "--no-fail-fast", target]));
     let doctests = test("--doc");
@@ -147,60 +147,61 @@ pub fn doctests() -> Result<()> {
 /// Tests one crate. `arguments` are `CRATE [FILTER]`.
 ///
 /// If the filter matches only tests that `tier` skips or that are `#[ignore]`d, these run in the full tier.
-pub fn one_crate(tier: Tier, arguments: &[String]) -> Result<()> {
+pub fn test_one_crate(tier: Tier, arguments: &[String]) -> Result<()> {
     let (name, filter) = match arguments {
         [name] => (name, ""),
         [name, filter] => (name, filter.as_str()),
         _ => bail!("usage: ./test [all] -p CRATE [FILTER]"),
     };
-    let members = members()?;
-    let mut selection = vec!["-p", &find(&members, name)?.package, "-p", features::PACKAGE];
+    let members = workspace_members()?;
+    let mut selection = vec!["-p", &find_member(&members, name)?.package, "-p", features::PACKAGE];
     if selection.contains(&"xtask") {
         selection.push("--features=xtask/run");
     }
-    let mut suites = build(tier, &selection)?;
+    let mut suites = build_suites(tier, &selection)?;
     for suite in &mut suites {
         suite.tests.retain(|test| test.contains(filter));
     }
-    if names(&suites).is_empty() {
+
+    if test_names(&suites).is_empty() {
         for suite in &mut suites {
             suite.tests = suite.ignored.iter().filter(|test| test.contains(filter)).cloned().collect();
         }
-        ensure!(!names(&suites).is_empty(), "found no native test in `{name}` whose name contains `{filter}`");
-    } else if tier == Tier::Quick && names(&suites).iter().any(|test| quick::skipped_as(test).is_none()) {
+        ensure!(!test_names(&suites).is_empty(), "found no native test in `{name}` whose name contains `{filter}`");
+    } else if tier == Tier::Quick && test_names(&suites).iter().any(|test| quick::skip_reason(test).is_none()) {
         return run_quick(suites);
     }
     if tier == Tier::Quick {
         eprintln!("the quick tier skips these tests, so they run optimised, as in `./test all -p {name} {filter}`");
-        return one_crate(Tier::Full, arguments);
+        return test_one_crate(Tier::Full, arguments);
     }
     build_prerequisites(tier, &suites)?;
-    run_all(suites, 1)
+    run_suites(suites, 1)
 }
 
 fn run_quick(mut suites: Vec<Suite>) -> Result<()> {
     /// Some executables mostly wait for timers, so one at a time leaves cores idle.
     const JOBS: usize = 3;
 
-    let skipped = quick::report(&names(&suites));
+    let skipped = quick::describe_skipped(&test_names(&suites));
     for suite in &mut suites {
-        suite.tests.retain(|test| quick::skipped_as(test).is_none());
+        suite.tests.retain(|test| quick::skip_reason(test).is_none());
     }
-    let result = run_all(suites, JOBS);
+    let result = run_suites(suites, JOBS);
     println!("{skipped}");
     result
 }
 
 /// Builds the executables and the npm package, if the selected tests use them.
 fn build_prerequisites(tier: Tier, suites: &[Suite]) -> Result<()> {
-    let names = names(suites);
-    let selects = |prefix| names.iter().any(|test| test.starts_with(prefix));
-    if selects("native::") || selects("live::") {
+    let names = test_names(suites);
+    let has_test_with_prefix = |prefix| names.iter().any(|test| test.starts_with(prefix));
+    if has_test_with_prefix("native::") || has_test_with_prefix("live::") {
         tier.build_binaries()?;
     }
-    if selects("parity::npm_package") {
+    if has_test_with_prefix("parity::npm_package") {
         super::build_missing_package()?;
-        tools::npm()?;
+        tools::install_npm_packages()?;
     }
     Ok(())
 }
@@ -256,7 +257,7 @@ impl Suite {
         command
     }
 
-    fn list(&self, options: &[&str]) -> Result<Vec<String>> {
+    fn list_tests(&self, options: &[&str]) -> Result<Vec<String>> {
         let listing = String::from_utf8(paths::output(self.command().arg("--list").args(options))?)?;
         Ok(listing.lines().filter_map(|line| line.strip_suffix(": test")).map(String::from).collect())
     }
@@ -296,14 +297,14 @@ fn parse_passed(line: &str) -> Option<(&str, f64)> {
 }
 
 /// Compiles the test targets that the cargo options in `selection` select, and lists their tests.
-fn build(tier: Tier, selection: &[&str]) -> Result<Vec<Suite>> {
+fn build_suites(tier: Tier, selection: &[&str]) -> Result<Vec<Suite>> {
     let mut command = paths::cargo_build(&["--profile", tier.profile(), "--tests"]);
     command.arg("--message-format=json-render-diagnostics").args(selection).stderr(Stdio::inherit());
     let mut suites = Vec::new();
     for message in serde_json::Deserializer::from_slice(&paths::output(&mut command)?).into_iter() {
         if let Some(mut suite) = Suite::from_message(tier, &message?) {
-            suite.ignored = suite.list(&["--ignored"])?;
-            suite.tests = suite.list(&[])?;
+            suite.ignored = suite.list_tests(&["--ignored"])?;
+            suite.tests = suite.list_tests(&[])?;
             suite.tests.retain(|test| !suite.ignored.contains(test));
             suites.push(suite);
         }
@@ -311,33 +312,33 @@ fn build(tier: Tier, selection: &[&str]) -> Result<Vec<Suite>> {
     Ok(suites)
 }
 
-fn names(suites: &[Suite]) -> Vec<String> {
+fn test_names(suites: &[Suite]) -> Vec<String> {
     suites.iter().flat_map(|suite| suite.tests.clone()).collect()
 }
 
 /// Runs `jobs` suites at a time, those with the most tests first, and lists the slowest tests.
-fn run_all(mut suites: Vec<Suite>, jobs: usize) -> Result<()> {
+fn run_suites(mut suites: Vec<Suite>, jobs: usize) -> Result<()> {
     // Without names, an executable would run all its tests.
     suites.retain(|suite| !suite.tests.is_empty());
     ensure!(!suites.is_empty(), "no test is selected");
     suites.sort_by_key(|suite| Reverse(suite.tests.len()));
-    let next = AtomicUsize::new(0);
-    let work = || {
+    let next_index = AtomicUsize::new(0);
+    let run_remaining_suites = || {
         let mut results = Vec::new();
-        while let Some(suite) = suites.get(next.fetch_add(1, Ordering::Relaxed)) {
+        while let Some(suite) = suites.get(next_index.fetch_add(1, Ordering::Relaxed)) {
             results.push(suite.run());
         }
         results
     };
     let results: Vec<SuiteResult> = thread::scope(|scope| {
-        let workers: Vec<_> = (0..jobs).map(|_| scope.spawn(work)).collect();
+        let workers: Vec<_> = (0..jobs).map(|_| scope.spawn(run_remaining_suites)).collect();
         let finished = workers.into_iter().map(|worker| worker.join().expect("a worker does not panic"));
         finished.flatten().collect::<Result<_>>()
     })?;
 
     let mut times: Vec<_> = results.iter().flat_map(|result| &result.times).collect();
     times.sort_by(|(a, _), (b, _)| b.total_cmp(a));
-    for (seconds, test) in times.iter().take(SLOWEST).filter(|(seconds, _)| *seconds >= 1.0) {
+    for (seconds, test) in times.iter().take(SLOWEST_TESTS_LISTED).filter(|(seconds, _)| *seconds >= 1.0) {
         println!("slowest: {seconds:>6.1} s  {test}");
     }
     let tier = if suites[0].tier == Tier::Full { " all" } else { "" };
@@ -356,7 +357,7 @@ struct Member {
     is_default: bool,
 }
 
-fn members() -> Result<Vec<Member>> {
+fn workspace_members() -> Result<Vec<Member>> {
     let metadata = paths::output(&mut paths::cargo(&["metadata", "--locked", "--no-deps", "--format-version", "1"]))?;
     parse_members(&serde_json::from_slice(&metadata)?).context("unexpected output of `cargo metadata`")
 }
@@ -377,7 +378,7 @@ fn parse_members(metadata: &Value) -> Option<Vec<Member>> {
 }
 
 /// Finds a crate by its directory or its package name.
-fn find<'a>(members: &'a [Member], name: &str) -> Result<&'a Member> {
+fn find_member<'a>(members: &'a [Member], name: &str) -> Result<&'a Member> {
     let dir = name.trim_start_matches("./").trim_end_matches('/');
     let member = members.iter().find(|member| member.dir == dir || member.package == name);
     member.with_context(|| {
@@ -400,35 +401,35 @@ mod tests {
     /// Simulated tests run at low priority, which could starve a test with a real timeout.
     #[test]
     fn unknown_tests_run_in_real_time() {
-        assert_eq!(Group::of(Path::new("core/raft"), "tests::paper::a"), Group::Simulated);
-        assert_eq!(Group::of(Path::new("tests"), "parity::npm_package_in_chromium"), Group::RealTime);
-        assert_eq!(Group::of(Path::new("tests"), "new::a"), Group::RealTime);
-        assert_eq!(Group::of(Path::new("federation/lab"), "a"), Group::Simulated);
-        assert_eq!(Group::of(Path::new("federation/new"), "a"), Group::RealTime);
-        assert_eq!(Group::of(Path::new("federation/server"), "api::tests::a"), Group::RealTime);
-        assert_eq!(Group::of(Path::new("webhooks"), "a"), Group::RealTime);
+        assert_eq!(Group::classify(Path::new("core/raft"), "tests::paper::a"), Group::Simulated);
+        assert_eq!(Group::classify(Path::new("tests"), "parity::npm_package_in_chromium"), Group::RealTime);
+        assert_eq!(Group::classify(Path::new("tests"), "new::a"), Group::RealTime);
+        assert_eq!(Group::classify(Path::new("federation/lab"), "a"), Group::Simulated);
+        assert_eq!(Group::classify(Path::new("federation/new"), "a"), Group::RealTime);
+        assert_eq!(Group::classify(Path::new("federation/server"), "api::tests::a"), Group::RealTime);
+        assert_eq!(Group::classify(Path::new("webhooks"), "a"), Group::RealTime);
     }
 
     #[test]
     fn crate_is_found_by_directory_or_package() {
-        let members = members().unwrap();
+        let members = workspace_members().unwrap();
         for name in ["analyzer/core", "./analyzer/core/", "quorumscope-analysis"] {
-            assert_eq!(find(&members, name).unwrap().package, "quorumscope-analysis");
+            assert_eq!(find_member(&members, name).unwrap().package, "quorumscope-analysis");
         }
     }
 
     #[test]
     fn skipped_crates_are_default_members() {
-        let members = members().unwrap();
+        let members = workspace_members().unwrap();
         for dir in quick::SKIPPED_CRATES {
-            assert!(find(&members, dir).unwrap().is_default, "{dir}");
+            assert!(find_member(&members, dir).unwrap().is_default, "{dir}");
         }
-        assert!(!find(&members, "tests/bench").unwrap().is_default);
+        assert!(!find_member(&members, "tests/bench").unwrap().is_default);
     }
 
     #[test]
     fn unknown_crate_error_lists_the_crates() {
-        let error = find(&members().unwrap(), "kore").unwrap_err().to_string();
+        let error = find_member(&workspace_members().unwrap(), "kore").unwrap_err().to_string();
         assert!(error.contains("`kore`") && error.contains("cli, cli/serve, core, core/base"), "{error}");
     }
 }

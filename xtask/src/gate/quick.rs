@@ -17,21 +17,21 @@ pub const SKIPPED_CRATES: [&str; 8] = [
 ];
 
 /// Tests that only `./test all` runs.
-struct Skipped {
+struct SkippedGroup {
     /// Completes the line "skipped: 12 ...".
     description: &'static str,
     /// Prefixes of test names. Each must match a test.
     prefixes: &'static [&'static str],
 }
 
-const SKIPPED: [Skipped; 7] = [
-    Skipped { description: "tests of real processes", prefixes: &["native::", "sqlite_"] },
-    Skipped { description: "tests of `explore` with a NATS server", prefixes: &["distributed::nats::"] },
-    Skipped {
+const SKIPPED: [SkippedGroup; 7] = [
+    SkippedGroup { description: "tests of real processes", prefixes: &["native::", "sqlite_"] },
+    SkippedGroup { description: "tests of `explore` with a NATS server", prefixes: &["distributed::nats::"] },
+    SkippedGroup {
         description: "tests of `quorumscope test` with Python and Go nodes",
         prefixes: &["maelstrom::verdicts::", "maelstrom::crashes::", "maelstrom::mit_adapter"],
     },
-    Skipped {
+    SkippedGroup {
         description: "tests of an application's cluster that wait for timeouts or restarts",
         prefixes: &[
             "faults::",
@@ -44,9 +44,9 @@ const SKIPPED: [Skipped; 7] = [
             "node::tests::upgrade::",
         ],
     },
-    Skipped { description: "tests of nodes behind the relay", prefixes: &["live::"] },
-    Skipped { description: "replays of the golden runs in the npm package", prefixes: &["parity::npm_package"] },
-    Skipped {
+    SkippedGroup { description: "tests of nodes behind the relay", prefixes: &["live::"] },
+    SkippedGroup { description: "replays of the golden runs in the npm package", prefixes: &["parity::npm_package"] },
+    SkippedGroup {
         description: "searches and long runs that are slow without the optimiser",
         prefixes: &[
             "adversary::tests::byzantine_run_is_deterministic",
@@ -125,8 +125,8 @@ const SKIPPED: [Skipped; 7] = [
 ];
 
 /// The description under which the quick tier skips a test, or `None` if the test runs.
-pub fn skipped_as(name: &str) -> Option<&'static str> {
-    let matches = |group: &&Skipped| group.prefixes.iter().any(|prefix| name.starts_with(prefix));
+pub fn skip_reason(name: &str) -> Option<&'static str> {
+    let matches = |group: &&SkippedGroup| group.prefixes.iter().any(|prefix| name.starts_with(prefix));
     SKIPPED.iter().find(matches).map(|group| group.description)
 }
 
@@ -136,15 +136,15 @@ pub fn stale_patterns(names: &[String]) -> Vec<&'static str> {
     prefixes.filter(|prefix| !names.iter().any(|name| name.starts_with(prefix))).collect()
 }
 
-/// Says what a run of the tests in `names` left out.
-pub fn report(names: &[String]) -> String {
+/// Describes what the quick tier skips among the tests in `names`, one line for each group.
+pub fn describe_skipped(names: &[String]) -> String {
     let mut lines = vec![
         "skipped: most seeds and cases of each sweep, and their coverage checks".to_owned(),
         "skipped: most golden runs, witnesses and scenario files".to_owned(),
         "skipped: doctests and examples".to_owned(),
     ];
-    for Skipped { description, .. } in SKIPPED {
-        let count = names.iter().filter(|name| skipped_as(name) == Some(description)).count();
+    for SkippedGroup { description, .. } in SKIPPED {
+        let count = names.iter().filter(|name| skip_reason(name) == Some(description)).count();
         if count > 0 {
             lines.push(format!("skipped: {count} {description}"));
         }
@@ -173,7 +173,7 @@ mod tests {
     #[test]
     fn report_counts_only_skipped_tests() {
         let names = ["native::a", "native::b", "analysis::live::c"].map(String::from);
-        let report = report(&names);
+        let report = describe_skipped(&names);
         assert!(report.ends_with("skipped: 2 tests of real processes"), "{report}");
         assert!(!report.contains("relay"), "{report}");
     }

@@ -21,7 +21,7 @@ const PROTOCOLS: [&str; 2] = ["raft", "pbft"];
 
 /// The content of one output file.
 #[derive(Debug, Serialize)]
-struct Code {
+struct ProtocolCode {
     handlers: Vec<Handler>,
     functions: Vec<Function>,
 }
@@ -57,24 +57,24 @@ struct Rule {
 pub fn extract(dir: &Path) -> Result<()> {
     fs::create_dir_all(dir)?;
     for protocol in PROTOCOLS {
-        fs::write(output(dir, protocol), serde_json::to_vec(&read(&paths::root(), protocol)?)?)?;
+        fs::write(output_path(dir, protocol), serde_json::to_vec(&read_handlers(&paths::root(), protocol)?)?)?;
     }
     Ok(())
 }
 
 /// Adds syntax highlighting to the files that [`extract`] wrote into `dir`.
 pub fn highlight(dir: &Path) -> Result<()> {
-    tools::npm()?;
-    let files = PROTOCOLS.map(|protocol| output(dir, protocol));
+    tools::install_npm_packages()?;
+    let files = PROTOCOLS.map(|protocol| output_path(dir, protocol));
     paths::run(Command::new("node").arg(paths::root().join("xtask/highlight.mjs")).args(files))
 }
 
-fn output(dir: &Path, protocol: &str) -> PathBuf {
+fn output_path(dir: &Path, protocol: &str) -> PathBuf {
     dir.join(protocol).with_extension("json")
 }
 
 /// Reads and checks the handlers of `protocol` in the repository at `root`.
-fn read(root: &Path, protocol: &str) -> Result<Code> {
+fn read_handlers(root: &Path, protocol: &str) -> Result<ProtocolCode> {
     let read_file = |file: &str| fs::read_to_string(root.join(file)).with_context(|| format!("cannot read {file}"));
     let paper_file = format!("lab/src/protocols/{protocol}/paper.toml");
     let paper: Paper = toml::from_str(&read_file(&paper_file)?).with_context(|| format!("invalid {paper_file}"))?;
@@ -89,28 +89,28 @@ fn read(root: &Path, protocol: &str) -> Result<Code> {
         functions.extend(source::functions(&file, &read_file(&file)?)?);
     }
 
-    let code = Code { handlers: paper.handler, functions };
+    let code = ProtocolCode { handlers: paper.handler, functions };
     let mismatches = code.mismatches();
     ensure!(mismatches.is_empty(), "{dir} does not match {paper_file}:\n{}", mismatches.join("\n"));
     Ok(code)
 }
 
-impl Code {
+impl ProtocolCode {
     /// Describes each disagreement between the rules and the anchors.
     fn mismatches(&self) -> Vec<String> {
         let rules: Vec<_> = self.handlers.iter().flat_map(|handler| &handler.rules).collect();
         let mut mismatches = Vec::new();
-        let mut anchored = Vec::new();
+        let mut anchored_rules = Vec::new();
         for function in &self.functions {
             for anchor in &function.anchors {
-                if let Err(error) = check_anchor(anchor, &rules, &anchored) {
+                if let Err(error) = check_anchor(anchor, &rules, &anchored_rules) {
                     mismatches.push(format!("{}:{}: {error}", function.file, anchor.call.start()));
                 }
-                anchored.push(&anchor.rule);
+                anchored_rules.push(&anchor.rule);
             }
         }
         for Rule { name, .. } in rules {
-            if !anchored.contains(&name) {
+            if !anchored_rules.contains(&name) {
                 mismatches.push(format!("no `explain!` reports `{name}`; add one to its handler, or remove the rule"));
             }
         }
@@ -118,10 +118,13 @@ impl Code {
     }
 }
 
-fn check_anchor(anchor: &Anchor, rules: &[&Rule], anchored: &[&String]) -> Result<()> {
+fn check_anchor(anchor: &Anchor, rules: &[&Rule], anchored_rules: &[&String]) -> Result<()> {
     let name = &anchor.rule;
     // A record names only the rule, so the Code tab could not tell which of two anchors ran.
-    ensure!(!anchored.contains(&name), "a second `explain!` reports `{name}`; merge the two, or add another rule");
+    ensure!(
+        !anchored_rules.contains(&name),
+        "a second `explain!` reports `{name}`; merge the two, or add another rule"
+    );
     let rule = rules.iter().find(|rule| rule.name == *name);
     let rule = rule.with_context(|| format!("unknown rule `{name}`; correct the name, or add it to paper.toml"))?;
     ensure!(

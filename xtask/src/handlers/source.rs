@@ -41,12 +41,12 @@ pub fn functions(file: &str, text: &str) -> Result<Vec<Function>> {
     if !text.contains("explain!") {
         return Ok(Vec::new());
     }
-    let locate = |error: syn::Error| anyhow!("{file}:{}: {error}", error.span().start().line);
-    let syntax = syn::parse_file(text).map_err(locate)?;
-    let mut finder = Finder::default();
+    let with_location = |error: syn::Error| anyhow!("{file}:{}: {error}", error.span().start().line);
+    let syntax = syn::parse_file(text).map_err(with_location)?;
+    let mut finder = CallFinder::default();
     finder.visit_file(&syntax);
     let lines: Vec<_> = text.lines().collect();
-    finder.functions.iter().map(|function| function.extract(file, &lines).map_err(locate)).collect()
+    finder.functions.iter().map(|function| function.extract(file, &lines).map_err(with_location)).collect()
 }
 
 /// The syntax of a function, and of the `explain!` calls in its body.
@@ -59,25 +59,28 @@ struct FunctionSyntax<'a> {
 
 impl FunctionSyntax<'_> {
     fn extract(&self, file: &str, text: &[&str]) -> syn::Result<Function> {
-        let first_token = self.attributes.first().map_or(self.signature.fn_token.span, |first| first.pound_token.span);
-        let first = first_token.start().line;
-        let last = self.braces.span.close().end().line;
-        let body = self.braces.span.open().start().line + 1..=last - 1;
+        let first_token =
+            self.attributes.first().map_or(self.signature.fn_token.span, |attribute| attribute.pound_token.span);
+        let first_line = first_token.start().line;
+        let last_line = self.braces.span.close().end().line;
+        let body = self.braces.span.open().start().line + 1..=last_line - 1;
 
-        let indentation: String = text[first - 1].chars().take_while(char::is_ascii_whitespace).collect();
-        let source: Vec<_> =
-            text[first - 1..last].iter().map(|line| line.strip_prefix(&indentation).unwrap_or(line)).collect();
+        let indentation: String = text[first_line - 1].chars().take_while(char::is_ascii_whitespace).collect();
+        let source: Vec<_> = text[first_line - 1..last_line]
+            .iter()
+            .map(|line| line.strip_prefix(&indentation).unwrap_or(line))
+            .collect();
         Ok(Function {
             name: self.signature.ident.to_string(),
             file: file.into(),
-            lines: first..=last,
+            lines: first_line..=last_line,
             source: source.join("\n"),
-            anchors: self.calls.iter().map(|call| anchor(call, &body, text)).collect::<syn::Result<_>>()?,
+            anchors: self.calls.iter().map(|call| parse_anchor(call, &body, text)).collect::<syn::Result<_>>()?,
         })
     }
 }
 
-fn anchor(call: &Macro, body: &Lines, text: &[&str]) -> syn::Result<Anchor> {
+fn parse_anchor(call: &Macro, body: &Lines, text: &[&str]) -> syn::Result<Anchor> {
     let arguments = call.parse_body_with(Punctuated::<Expr, Token![,]>::parse_terminated)?;
     let arguments: Vec<_> = arguments.iter().collect();
     let [_, Expr::Lit(ExprLit { lit: Lit::Str(rule), .. }), _, Expr::Array(operands), nodes @ ..] = &arguments[..]
@@ -87,35 +90,35 @@ fn anchor(call: &Macro, body: &Lines, text: &[&str]) -> syn::Result<Anchor> {
     let lines = call.bang_token.span.start().line..=call.delimiter.span().close().end().line;
     Ok(Anchor {
         rule: rule.value(),
-        paragraph: paragraph(&lines, body, text),
+        paragraph: enclosing_paragraph(&lines, body, text),
         call: lines,
         operand_count: operands.elems.len(),
         has_nodes: !nodes.is_empty(),
     })
 }
 
-fn paragraph(call: &Lines, body: &Lines, text: &[&str]) -> Lines {
-    let continues = |line: usize| body.contains(&line) && !text[line - 1].trim().is_empty();
-    let mut first = *call.start();
-    while continues(first - 1) {
-        first -= 1;
+fn enclosing_paragraph(call: &Lines, body: &Lines, text: &[&str]) -> Lines {
+    let is_in_paragraph = |line: usize| body.contains(&line) && !text[line - 1].trim().is_empty();
+    let mut first_line = *call.start();
+    while is_in_paragraph(first_line - 1) {
+        first_line -= 1;
     }
-    let mut last = *call.end();
-    while continues(last + 1) {
-        last += 1;
+    let mut last_line = *call.end();
+    while is_in_paragraph(last_line + 1) {
+        last_line += 1;
     }
-    first..=last
+    first_line..=last_line
 }
 
 /// Assigns each call of `explain!` to the innermost function around it.
 #[derive(Default)]
-struct Finder<'a> {
+struct CallFinder<'a> {
     functions: Vec<FunctionSyntax<'a>>,
     /// The calls in the functions that are being visited.
     calls: Vec<&'a Macro>,
 }
 
-impl<'a> Finder<'a> {
+impl<'a> CallFinder<'a> {
     fn visit_function(&mut self, attributes: &'a [Attribute], signature: &'a Signature, body: &'a Block) {
         let outer_count = self.calls.len();
         visit::visit_block(self, body);
@@ -126,7 +129,7 @@ impl<'a> Finder<'a> {
     }
 }
 
-impl<'a> Visit<'a> for Finder<'a> {
+impl<'a> Visit<'a> for CallFinder<'a> {
     fn visit_item_fn(&mut self, function: &'a ItemFn) {
         self.visit_function(&function.attrs, &function.sig, &function.block);
     }

@@ -29,14 +29,14 @@ const SOURCE: &str = r#"impl Raft {
 }
 "#;
 
-fn read_sample(source: &str) -> Result<Code> {
+fn read_sample(source: &str) -> Result<ProtocolCode> {
     let root = tempfile::tempdir()?;
     for (file, text) in [("lab/src/protocols/raft/paper.toml", PAPER), ("core/raft/src/vote.rs", source)] {
         let path = root.path().join(file);
         fs::create_dir_all(path.parent().unwrap())?;
         fs::write(path, text)?;
     }
-    read(root.path(), "raft")
+    read_handlers(root.path(), "raft")
 }
 
 #[test]

@@ -5,17 +5,21 @@ use std::process::Command;
 
 use serde_json::{Value, json};
 
-use super::{PYTHON, failure_text, has_virtual_time, node, test};
-use crate::{expect_error, quorumscope, test_dir, text};
+use super::{PYTHON, failure_text, has_virtual_time, node_script, run_test_command};
+use crate::{expect_error, lossy_text, quorumscope, test_dir};
 
 /// Runs `variants.py` with these space-separated arguments.
-fn variant(options: &str, arguments: &str) -> (Option<i32>, Value) {
-    let script = node("variants.py");
+fn test_variant(options: &str, arguments: &str) -> (Option<i32>, Value) {
+    let script = node_script("variants.py");
     let command: Vec<_> = [PYTHON.as_str(), &script].into_iter().chain(arguments.split(' ')).collect();
-    test(&format!("own-{}", arguments.replace(' ', "-")), &format!("--jobs 1 --shrink-timeout 0s {options}"), &command)
+    run_test_command(
+        &format!("own-{}", arguments.replace(' ', "-")),
+        &format!("--jobs 1 --shrink-timeout 0s {options}"),
+        &command,
+    )
 }
 
-fn detail<'a>(report: &'a Value, check: &str) -> &'a str {
+fn coverage_detail<'a>(report: &'a Value, check: &str) -> &'a str {
     let mut rows = report["coverage"].as_array().into_iter().flatten();
     rows.find(|row| row["check"] == check).and_then(|row| row["detail"].as_str()).unwrap_or_default()
 }
@@ -37,7 +41,8 @@ fn default_runs_find_all_planted_bugs() {
         "obey-old-leader",
         "answer-early",
     ] {
-        let (code, report) = test("own-planted", "--jobs 1 --shrink-timeout 0s", &[&PYTHON, &node("raft.py"), bug]);
+        let (code, report) =
+            run_test_command("own-planted", "--jobs 1 --shrink-timeout 0s", &[&PYTHON, &node_script("raft.py"), bug]);
         assert_eq!(code, Some(1), "{bug}: {report}");
         assert_ne!(report["first_failure"]["check"], "node protocol", "{bug}: {report}");
     }
@@ -49,7 +54,7 @@ fn renamed_and_nested_fields_are_checked() {
         return;
     }
     for (change, seed) in [("commit-index", 2), ("prev-idx", 1), ("nested", 0)] {
-        let (_, report) = variant(&format!("--seed {seed}"), &format!("{change} truncate-always"));
+        let (_, report) = test_variant(&format!("--seed {seed}"), &format!("{change} truncate-always"));
         assert_eq!(report["first_failure"]["check"], "leader completeness", "{change}: {report}");
     }
 }
@@ -59,33 +64,38 @@ fn unknown_field_is_named_and_can_be_mapped() {
     if !has_virtual_time() {
         return;
     }
-    let (code, report) = variant("--seed 0 --until 5s", "private-names");
+    let (code, report) = test_variant("--seed 0 --until 5s", "private-names");
     assert_eq!(code, Some(0), "{report}");
-    assert!(detail(&report, "leader completeness").starts_with("found no prev_log_index;"), "{report}");
+    assert!(coverage_detail(&report, "leader completeness").starts_with("found no prev_log_index;"), "{report}");
     assert!(!report["checks"].to_string().contains("leader completeness"), "{report}");
 
     let file = test_dir("own-fields").join("fields.toml");
     fs::write(&file, "prev_log_index = \"after.slot\"\nleader_commit = \"decided\"").expect("the file is written");
-    let (_, report) = variant(&format!("--fields {}", file.display()), "private-names truncate-always");
+    let (_, report) = test_variant(&format!("--fields {}", file.display()), "private-names truncate-always");
     assert_eq!(report["first_failure"]["check"], "leader completeness", "{report}");
     let analysis = quorumscope(&["analyze", report["journal"].as_str().expect("a journal")]);
-    assert!(text(&analysis.stdout).replace('\n', " ").contains("as committed"), "{}", text(&analysis.stdout));
+    assert!(
+        lossy_text(&analysis.stdout).replace('\n', " ").contains("as committed"),
+        "{}",
+        lossy_text(&analysis.stdout)
+    );
 }
 
 #[test]
 fn each_node_gets_an_empty_temporary_directory() {
-    let temporary = test_dir("own-directories");
+    let temporary_dir = test_dir("own-directories");
     let mut command = Command::new(env!("CARGO_BIN_EXE_quorumscope"));
     command.args(["test", "--seeds", "0..3", "--until", "5s", "--", &PYTHON, "durable.py", "file"]);
-    let output = command.current_dir(node("")).env("TMPDIR", &temporary).output().expect("the binary starts");
-    assert_eq!(output.status.code(), Some(0), "{}", text(&output.stdout));
-    assert_eq!(fs::read_dir(temporary).expect("the directory remains").count(), 0);
+    let output =
+        command.current_dir(node_script("")).env("TMPDIR", &temporary_dir).output().expect("the binary starts");
+    assert_eq!(output.status.code(), Some(0), "{}", lossy_text(&output.stdout));
+    assert_eq!(fs::read_dir(temporary_dir).expect("the directory remains").count(), 0);
 }
 
 #[test]
 fn vote_counts_in_the_term_of_its_request() {
-    let (code, report) = variant("--seed 0 --until 15s", "old-term-in-vote");
-    assert!(code == Some(0) && detail(&report, "vote uniqueness").ends_with(" votes"), "{report}");
+    let (code, report) = test_variant("--seed 0 --until 15s", "old-term-in-vote");
+    assert!(code == Some(0) && coverage_detail(&report, "vote uniqueness").ends_with(" votes"), "{report}");
 }
 
 #[test]
@@ -93,7 +103,7 @@ fn connected_majority_must_make_progress() {
     if !has_virtual_time() {
         return;
     }
-    let (_, report) = variant("--seeds 0..3", "needs-all");
+    let (_, report) = test_variant("--seeds 0..3", "needs-all");
     assert_eq!(report["first_failure"]["check"], "majority progress", "{report}");
     let served = report["requests_served"].as_u64();
     assert!(Some(0) < served && served < report["requests"].as_u64(), "{report}");
@@ -104,9 +114,9 @@ fn linearizability_report_includes_the_rejected_write() {
     if !has_virtual_time() {
         return;
     }
-    let (_, report) = variant("--seed 0 --until 5s", "false-rejection");
-    let text = failure_text(&report);
-    assert!(text.contains("reported to have no effect") && text.contains("  error 11"), "{report}");
+    let (_, report) = test_variant("--seed 0 --until 5s", "false-rejection");
+    let failure = failure_text(&report);
+    assert!(failure.contains("reported to have no effect") && failure.contains("  error 11"), "{report}");
 }
 
 #[test]
@@ -114,7 +124,7 @@ fn traceback_is_quoted() {
     if !has_virtual_time() {
         return;
     }
-    let (code, report) = variant("--seed 0 --until 5s", "thread-dies");
+    let (code, report) = test_variant("--seed 0 --until 5s", "thread-dies");
     assert!(code == Some(0) && report["traceback"]["lines"].to_string().contains("IndexError"), "{report}");
 }
 
@@ -123,7 +133,7 @@ fn default_seeds_include_an_even_cluster() {
     if !has_virtual_time() {
         return;
     }
-    let (_, report) = variant("--seeds 0..2", "half-is-enough");
+    let (_, report) = test_variant("--seeds 0..2", "half-is-enough");
     assert_eq!(report["nodes"], json!([3, 4]));
     assert_eq!(report["first_failure"]["check"], "election safety", "{report}");
 }
@@ -134,7 +144,7 @@ fn other_workload_is_rejected() {
         return;
     }
     for kind in ["echo", "broadcast", "no-handler"] {
-        let error = expect_error(&["test", "--until", "3s", "--", &PYTHON, &node("variants.py"), kind]);
+        let error = expect_error(&["test", "--until", "3s", "--", &PYTHON, &node_script("variants.py"), kind]);
         assert!(error.contains("does not serve lin-kv"), "{error}");
     }
 }
@@ -145,7 +155,7 @@ fn exhausted_budget_prevents_a_pass() {
         return;
     }
     for (options, reason) in [("--faults none", "type \"again\""), ("--run-timeout 0s", "time limit")] {
-        let (code, report) = variant(&format!("--seed 0 --until 1s {options}"), "storm");
+        let (code, report) = test_variant(&format!("--seed 0 --until 1s {options}"), "storm");
         assert!(code == Some(4) && report["undecided"].as_str().is_some_and(|text| text.contains(reason)), "{report}");
     }
 }
@@ -161,5 +171,5 @@ fn shared_state_file_is_rejected() {
         .current_dir(dir)
         .output()
         .expect("the binary starts");
-    assert!(text(&output.stderr).contains("state changed during the run"), "{}", text(&output.stderr));
+    assert!(lossy_text(&output.stderr).contains("state changed during the run"), "{}", lossy_text(&output.stderr));
 }

@@ -15,7 +15,7 @@ use quorumscope_lab::adversary::Attack;
 use quorumscope_lab::scenario::{ProtocolName, Run, Scenario};
 use quorumscope_lab::sim::Coverage;
 
-const RUNS: u64 = 100;
+const DEFAULT_RUNS: u64 = 100;
 
 /// The start of a run's final phase, in which clients should be served again.
 const FINAL_PHASE: Time = Time(15_000_000);
@@ -23,15 +23,15 @@ const FINAL_PHASE: Time = Time(15_000_000);
 /// The time at which each event first occurred in a run, and the run's final state.
 #[derive(Default)]
 struct Outcome {
-    attack: Option<Time>,
-    sign: Option<Time>,
-    low: Option<Time>,
-    medium: Option<Time>,
-    high: Option<Time>,
-    evidence: Option<Time>,
-    convicted: Option<Time>,
-    switched: Option<Time>,
-    returned: Option<Time>,
+    attack_at: Option<Time>,
+    forgery_seen_at: Option<Time>,
+    threat_low_at: Option<Time>,
+    threat_medium_at: Option<Time>,
+    threat_high_at: Option<Time>,
+    evidence_at: Option<Time>,
+    convicted_at: Option<Time>,
+    switched_at: Option<Time>,
+    returned_at: Option<Time>,
     is_served: bool,
     is_safe: bool,
 }
@@ -40,10 +40,13 @@ fn needs_leader_change(attack_kind: Attack) -> bool {
     matches!(attack_kind, Attack::HidePrepared | Attack::FalseNewView | Attack::FalseOpening | Attack::FalseEnd)
 }
 
-fn scenario(protocol: ProtocolName, attack_kind: Attack, seed: u64) -> Scenario {
+fn attack_scenario(protocol: ProtocolName, attack_kind: Attack, seed: u64) -> Scenario {
     let is_hybrid = protocol == ProtocolName::Hybrid;
-    let outage = |from: u32| {
-        format!("[[step]]\nat = \"{from}s\"\ncrash = \"n1\"\n[[step]]\nat = \"{}s\"\nrestart = \"n1\"\n", from + 3)
+    let outage = |crash_second: u32| {
+        format!(
+            "[[step]]\nat = \"{crash_second}s\"\ncrash = \"n1\"\n[[step]]\nat = \"{}s\"\nrestart = \"n1\"\n",
+            crash_second + 3
+        )
     };
     let (attacker, extra_attack, outage_steps) = match (needs_leader_change(attack_kind), is_hybrid) {
         (false, _) => ("n1", "", String::new()),
@@ -51,10 +54,10 @@ fn scenario(protocol: ProtocolName, attack_kind: Attack, seed: u64) -> Scenario 
         (true, true) => ("n1", ", \"forge\"", String::new()),
         (true, false) => ("n2", "", outage(3)),
     };
-    let threat = if is_hybrid { "[protocol-config]\nthreat_window = \"5s\"\ndwell = \"3s\"\n" } else { "" };
+    let threat_config = if is_hybrid { "[protocol-config]\nthreat_window = \"5s\"\ndwell = \"3s\"\n" } else { "" };
     let text = format!(
         "protocol = \"{}\"\nnodes = 4\nseed = {seed}\nuntil = \"20s\"\nsigner = \"cheap\"\n\
-         [network]\nlatency = [\"1ms\", \"15ms\"]\n{threat}\
+         [network]\nlatency = [\"1ms\", \"15ms\"]\n{threat_config}\
          [[client]]\nid = \"c1\"\noperations = 1000\nkeys = 2\nthink = \"50ms\"\n[[client]]\nid = \"c2\"\noperations = 1000\nkeys = 2\nthink = \"50ms\"\n\
          [[step]]\nat = \"2s\"\nbyzantine = {{ node = \"{attacker}\", as = [\"{}\"{extra_attack}] }}\n{outage_steps}",
         protocol.name(),
@@ -63,8 +66,8 @@ fn scenario(protocol: ProtocolName, attack_kind: Attack, seed: u64) -> Scenario 
     Scenario::from_toml(&text).expect("valid scenario")
 }
 
-fn attack(protocol: ProtocolName, attack_kind: Attack, seed: u64) -> Outcome {
-    let mut run = Run::new(&scenario(protocol, attack_kind, seed)).expect("valid settings");
+fn run_attack(protocol: ProtocolName, attack_kind: Attack, seed: u64) -> Outcome {
+    let mut run = Run::new(&attack_scenario(protocol, attack_kind, seed)).expect("valid settings");
     run.set_recording(false);
     let name = attack_kind.counter_name();
     let counter_index = Coverage::NAMES.iter().position(|known| *known == name).expect("each attack has a counter");
@@ -80,16 +83,16 @@ fn attack(protocol: ProtocolName, attack_kind: Attack, seed: u64) -> Outcome {
                 *time = Some(now);
             }
         };
-        note_first(&mut outcome.attack, malicious_messages);
-        note_first(&mut outcome.sign, coverage.forged);
-        note_first(&mut outcome.low, coverage.threat_low);
-        note_first(&mut outcome.medium, coverage.threat_medium);
+        note_first(&mut outcome.attack_at, malicious_messages);
+        note_first(&mut outcome.forgery_seen_at, coverage.forged);
+        note_first(&mut outcome.threat_low_at, coverage.threat_low);
+        note_first(&mut outcome.threat_medium_at, coverage.threat_medium);
         // Count the critical level as high too. The evidence column shows when a Byzantine node became known.
-        note_first(&mut outcome.high, coverage.threat_high + coverage.threat_critical);
-        note_first(&mut outcome.evidence, coverage.evidence_found);
-        note_first(&mut outcome.convicted, coverage.convictions);
-        note_first(&mut outcome.switched, coverage.switches);
-        note_first(&mut outcome.returned, coverage.returns);
+        note_first(&mut outcome.threat_high_at, coverage.threat_high + coverage.threat_critical);
+        note_first(&mut outcome.evidence_at, coverage.evidence_found);
+        note_first(&mut outcome.convicted_at, coverage.convictions);
+        note_first(&mut outcome.switched_at, coverage.switches);
+        note_first(&mut outcome.returned_at, coverage.returns);
         if now >= FINAL_PHASE && !is_final_phase {
             is_final_phase = true;
             served_before = coverage.operations_ok;
@@ -101,23 +104,23 @@ fn attack(protocol: ProtocolName, attack_kind: Attack, seed: u64) -> Outcome {
 }
 
 /// Formats the median delay from the attack's start to an event, and the share of attacked runs in which it occurred.
-fn since_attack(runs: &[Outcome], read: fn(&Outcome) -> Option<Time>) -> String {
-    let attacked_runs = runs.iter().filter(|run| run.attack.is_some()).count();
-    let delay = |run: &Outcome| Some(read(run)?.0.saturating_sub(run.attack?.0));
+fn format_delay_since_attack(runs: &[Outcome], event_time: fn(&Outcome) -> Option<Time>) -> String {
+    let attacked_runs = runs.iter().filter(|run| run.attack_at.is_some()).count();
+    let delay = |run: &Outcome| Some(event_time(run)?.0.saturating_sub(run.attack_at?.0));
     let mut delays: Vec<u64> = runs.iter().filter_map(delay).collect();
     delays.sort_unstable();
     match delays.get(delays.len() / 2) {
-        Some(median) => format!("{:.0} ({} %)", *median as f64 / 1e3, share(delays.len(), attacked_runs)),
+        Some(median) => format!("{:.0} ({} %)", *median as f64 / 1e3, to_percent(delays.len(), attacked_runs)),
         None => "–".to_owned(),
     }
 }
 
-fn share(part: usize, all: usize) -> usize {
-    if all == 0 { 0 } else { (part * 100).div_euclid(all) }
+fn to_percent(part: usize, total: usize) -> usize {
+    if total == 0 { 0 } else { (part * 100).div_euclid(total) }
 }
 
-fn percent(runs: &[Outcome], read: impl Fn(&Outcome) -> bool) -> String {
-    format!("{} %", share(runs.iter().filter(|run| read(run)).count(), runs.len()))
+fn format_share_of_runs(runs: &[Outcome], predicate: impl Fn(&Outcome) -> bool) -> String {
+    format!("{} %", to_percent(runs.iter().filter(|run| predicate(run)).count(), runs.len()))
 }
 
 fn row_label(protocol: ProtocolName, attack_kind: Attack) -> String {
@@ -126,34 +129,42 @@ fn row_label(protocol: ProtocolName, attack_kind: Attack) -> String {
     format!("{}{extra_attack}", attack_kind.name())
 }
 
-fn table(protocol: ProtocolName, runs: u64) {
+fn print_table(protocol: ProtocolName, runs: u64) {
     let is_hybrid = protocol == ProtocolName::Hybrid;
     let levels = if is_hybrid { " low | medium | high | switch | return |" } else { "" };
     println!("\n{}, {runs} runs of each attack\n", protocol.name());
     println!("| attack | lied | sign | evidence | convicted |{levels} served at the end | safe |");
     println!("| --- | ---: | ---: | ---: | ---: |{} ---: | ---: |", " ---: |".repeat(if is_hybrid { 5 } else { 0 }));
     for attack_kind in Attack::applicable_to(protocol) {
-        let all: Vec<Outcome> = (0..runs).map(|seed| attack(protocol, attack_kind, seed)).collect();
+        let outcomes: Vec<Outcome> = (0..runs).map(|seed| run_attack(protocol, attack_kind, seed)).collect();
         let mut cells = vec![
             row_label(protocol, attack_kind),
-            percent(&all, |run| run.attack.is_some()),
-            since_attack(&all, |run| run.sign),
-            since_attack(&all, |run| run.evidence),
-            since_attack(&all, |run| run.convicted),
+            format_share_of_runs(&outcomes, |run| run.attack_at.is_some()),
+            format_delay_since_attack(&outcomes, |run| run.forgery_seen_at),
+            format_delay_since_attack(&outcomes, |run| run.evidence_at),
+            format_delay_since_attack(&outcomes, |run| run.convicted_at),
         ];
         if is_hybrid {
-            let levels: [fn(&Outcome) -> Option<Time>; 5] =
-                [|run| run.low, |run| run.medium, |run| run.high, |run| run.switched, |run| run.returned];
-            cells.extend(levels.map(|level| since_attack(&all, level)));
+            let levels: [fn(&Outcome) -> Option<Time>; 5] = [
+                |run| run.threat_low_at,
+                |run| run.threat_medium_at,
+                |run| run.threat_high_at,
+                |run| run.switched_at,
+                |run| run.returned_at,
+            ];
+            cells.extend(levels.map(|level| format_delay_since_attack(&outcomes, level)));
         }
-        cells.extend([percent(&all, |run| run.is_served), percent(&all, |run| run.is_safe)]);
+        cells.extend([
+            format_share_of_runs(&outcomes, |run| run.is_served),
+            format_share_of_runs(&outcomes, |run| run.is_safe),
+        ]);
         println!("| {} |", cells.join(" | "));
     }
 }
 
 fn main() {
-    let runs = std::env::args().nth(1).map_or(RUNS, |word| word.parse().expect("a number of runs"));
+    let runs = std::env::args().nth(1).map_or(DEFAULT_RUNS, |word| word.parse().expect("a number of runs"));
     for protocol in [ProtocolName::Hybrid, ProtocolName::Pbft, ProtocolName::HotStuff] {
-        table(protocol, runs);
+        print_table(protocol, runs);
     }
 }

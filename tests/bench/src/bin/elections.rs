@@ -10,7 +10,7 @@ use quorumscope_core::rng::Rng;
 use quorumscope_core::types::{NodeId, Time, TimeDelta};
 use quorumscope_lab::scenario::{Links, ProtocolName, Run, Scenario, Selector, Step, StepCommand};
 
-const RUNS: u64 = 10_000;
+const DEFAULT_RUNS: u64 = 10_000;
 const NODES: u32 = 5;
 
 /// By this time a stable leader exists, for every seed.
@@ -47,22 +47,23 @@ fn failover_time(seed: u64) -> TimeDelta {
 /// Whether a one-way partition of a follower changes the leader or any node's term.
 fn is_disturbed(seed: u64) -> bool {
     let isolated = vec![Selector::Bound("lonely".into())];
-    let rest = vec![Selector::Rest];
-    let (from, to) = if seed.is_multiple_of(2) { (rest, isolated) } else { (isolated, rest) };
+    let other_nodes = vec![Selector::Rest];
+    let (from, to) = if seed.is_multiple_of(2) { (other_nodes, isolated) } else { (isolated, other_nodes) };
     let mut cut = Step::new(STABLE_AT, StepCommand::Cut(Links::one_way(from, to)));
     cut.bind = vec![("lonely".into(), Selector::AnyFollower)];
     let heal = Step::new(Time(STABLE_AT.0 + 5_000_000), StepCommand::Heal);
     let until = Time(STABLE_AT.0 + 7_000_000);
     let mut run = start_run(&scenario(seed, until, vec![cut, heal]));
+
     run.run_until(Time(STABLE_AT.0 - 1));
     let leader_and_terms = |run: &Run| -> (Option<NodeId>, Vec<u64>) {
         let term = |node: u32| run.simulation().node(NodeId(node)).map_or(0, |state| state.status.term.0);
         (run.leader(), (1..=NODES).map(term).collect())
     };
-    let before = leader_and_terms(&run);
-    assert!(before.0.is_some(), "seed {seed}: no leader before the cut");
+    let state_before_cut = leader_and_terms(&run);
+    assert!(run.leader().is_some(), "seed {seed}: no leader before the cut");
     while run.step() {
-        if leader_and_terms(&run) != before {
+        if leader_and_terms(&run) != state_before_cut {
             return true;
         }
     }
@@ -70,7 +71,7 @@ fn is_disturbed(seed: u64) -> bool {
 }
 
 fn main() {
-    let runs = std::env::args().nth(1).map_or(RUNS, |word| word.parse().expect("a number of runs"));
+    let runs = std::env::args().nth(1).map_or(DEFAULT_RUNS, |word| word.parse().expect("a number of runs"));
     let mut failover_times: Vec<TimeDelta> = (0..runs).map(failover_time).collect();
     failover_times.sort_unstable();
     let percentile_ms = |percent: usize| {
@@ -82,6 +83,6 @@ fn main() {
         percentile_ms(99),
         percentile_ms(100)
     );
-    let disturbed = (0..runs).filter(|seed| is_disturbed(*seed)).count();
-    println!("a follower cut off in one direction, {runs} runs: {disturbed} leaders disturbed");
+    let disturbed_runs = (0..runs).filter(|seed| is_disturbed(*seed)).count();
+    println!("a follower cut off in one direction, {runs} runs: {disturbed_runs} leaders disturbed");
 }

@@ -10,7 +10,7 @@ use quorumscope_core::types::{ClientId, Time, TimeDelta};
 use quorumscope_lab::scenario::{ProtocolName, Run, Scenario, Selector, Step, StepCommand};
 use quorumscope_lab::sim::{ClientSetup, HUNG_LATENCY, Workload};
 
-const RUNS: u64 = 1_000;
+const DEFAULT_RUNS: u64 = 1_000;
 
 /// By this time a stable leader exists, for every seed.
 const STABLE_AT: Time = Time(3_000_000);
@@ -18,7 +18,7 @@ const STABLE_AT: Time = Time(3_000_000);
 /// The run fails if no client is served within this time after the disk hangs.
 const TIMEOUT: TimeDelta = TimeDelta::from_secs(30);
 
-fn outage(nodes: u32, seed: u64) -> TimeDelta {
+fn measure_outage(nodes: u32, seed: u64) -> TimeDelta {
     let hang_time = Time(STABLE_AT.0 + Rng::new(seed, 1).below(1_000_000));
     let mut scenario = Scenario::new(ProtocolName::Raft, nodes, seed);
     scenario.network.latency = (TimeDelta::from_millis(5), TimeDelta::from_millis(15));
@@ -28,6 +28,7 @@ fn outage(nodes: u32, seed: u64) -> TimeDelta {
         (1..=3).map(|id| ClientSetup { workload: Some(workload), ..ClientSetup::manual(ClientId(id)) }).collect();
     let hang = StepCommand::Disk { node: vec![Selector::Leader], latency: (HUNG_LATENCY, HUNG_LATENCY) };
     scenario.steps = vec![Step::new(hang_time, hang)];
+
     let mut run = Run::new(&scenario).expect("default settings can run");
     run.set_recording(false);
     run.run_until(hang_time);
@@ -41,9 +42,9 @@ fn outage(nodes: u32, seed: u64) -> TimeDelta {
 }
 
 fn main() {
-    let runs = std::env::args().nth(1).map_or(RUNS, |word| word.parse().expect("a number of runs"));
+    let runs = std::env::args().nth(1).map_or(DEFAULT_RUNS, |word| word.parse().expect("a number of runs"));
     for nodes in [3, 5] {
-        let mut outages: Vec<TimeDelta> = (0..runs).map(|seed| outage(nodes, seed)).collect();
+        let mut outages: Vec<TimeDelta> = (0..runs).map(|seed| measure_outage(nodes, seed)).collect();
         outages.sort_unstable();
         let percentile_ms =
             |percent: usize| outages[(outages.len() * percent / 100).min(outages.len() - 1)].0 as f64 / 1_000.0;

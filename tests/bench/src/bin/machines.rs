@@ -22,18 +22,23 @@ const ENTRIES: u64 = 10_000;
 /// The number of commands per sample.
 const COMMANDS: u64 = 100_000;
 
-fn key(number: u64) -> String {
+/// Multiplying by a prime visits all keys in a scattered order.
+fn scattered_key(number: u64) -> String {
     format!("key-{:05}", number.wrapping_mul(7_919) % ENTRIES)
 }
 
 /// Returns the nanoseconds per command, starting from the state that `setup_commands` produce.
-fn apply<M: RawStateMachine + Clone + Default>(samples: usize, setup_commands: &[Bytes], commands: &[Bytes]) -> f64 {
-    let mut start = M::default();
+fn median_apply_nanos<M: RawStateMachine + Clone + Default>(
+    samples: usize,
+    setup_commands: &[Bytes],
+    commands: &[Bytes],
+) -> f64 {
+    let mut initial_state = M::default();
     for command in setup_commands {
-        start.apply(LogIndex(1), WallTime(0), command);
+        initial_state.apply(LogIndex(1), WallTime(0), command);
     }
     let take_sample = |_| {
-        let mut machine = start.clone();
+        let mut machine = initial_state.clone();
         let started = Instant::now();
         for (number, command) in (0..).zip(commands) {
             black_box(machine.apply(LogIndex(2 + number), WallTime(number), command));
@@ -45,8 +50,8 @@ fn apply<M: RawStateMachine + Clone + Default>(samples: usize, setup_commands: &
     median(&mut Vec::from_iter((0..samples).map(take_sample)))
 }
 
-/// Like `apply`, for the key-value store wrapped in a client session.
-fn apply_in_session(samples: usize, commands: &[Bytes]) -> f64 {
+/// Like `median_apply_nanos`, for the key-value store wrapped in a client session.
+fn median_apply_nanos_in_session(samples: usize, commands: &[Bytes]) -> f64 {
     let client = ClientId(1);
     let entries: Vec<Bytes> = (2..)
         .zip(commands)
@@ -69,8 +74,14 @@ fn apply_in_session(samples: usize, commands: &[Bytes]) -> f64 {
     median(&mut Vec::from_iter((0..samples).map(take_sample)))
 }
 
-/// Returns the snapshot time and the restore time in milliseconds, and the snapshot's size in bytes.
-fn snapshot(samples: usize, commands: &[Bytes]) -> (f64, f64, usize) {
+/// The median times of a snapshot and of its restore, and its size.
+struct SnapshotCost {
+    snapshot_ms: f64,
+    restore_ms: f64,
+    bytes: usize,
+}
+
+fn measure_snapshot(samples: usize, commands: &[Bytes]) -> SnapshotCost {
     let mut machine = KeyValue::default();
     for command in commands {
         machine.apply(LogIndex(1), WallTime(0), command);
@@ -90,7 +101,7 @@ fn snapshot(samples: usize, commands: &[Bytes]) -> (f64, f64, usize) {
         assert_eq!(restored.digest(), machine.digest());
         bytes = data.len();
     }
-    (median(&mut snapshot_ms), median(&mut restore_ms), bytes)
+    SnapshotCost { snapshot_ms: median(&mut snapshot_ms), restore_ms: median(&mut restore_ms), bytes }
 }
 
 fn main() {
@@ -102,34 +113,43 @@ fn main() {
             std::process::exit(2);
         }
     };
-    let set = |number: u64| Operation::Set { key: key(number), value: format!("value-{number}") }.encode();
-    let set_for = |number: u64| {
-        Operation::SetFor { key: key(number), value: format!("value-{number}"), ttl: TimeDelta(5_000) }.encode()
+
+    let set = |number: u64| Operation::Set { key: scattered_key(number), value: format!("value-{number}") }.encode();
+    let set_with_ttl = |number: u64| {
+        Operation::SetFor { key: scattered_key(number), value: format!("value-{number}"), ttl: TimeDelta(5_000) }
+            .encode()
     };
-    let case = |text: String| text.parse::<workflow::Command>().expect("a command").encode();
-    let node = |text: String| text.parse::<cluster::Command>().expect("a command").encode();
+    let workflow_command = |text: String| text.parse::<workflow::Command>().expect("a command").encode();
+    let cluster_command = |text: String| text.parse::<cluster::Command>().expect("a command").encode();
     let initial_sets: Vec<Bytes> = (0..ENTRIES).map(set).collect();
     let sets: Vec<Bytes> = (0..COMMANDS).map(set).collect();
-    let sets_with_ttl: Vec<Bytes> = (0..COMMANDS).map(set_for).collect();
-    let cases: Vec<Bytes> = (0..ENTRIES).map(|number| case(format!("create case {} open", key(number)))).collect();
-    let changes = COMMANDS / ENTRIES + 1;
-    let updates: Vec<Bytes> = (2..=changes)
+    let sets_with_ttl: Vec<Bytes> = (0..COMMANDS).map(set_with_ttl).collect();
+
+    let cases: Vec<Bytes> =
+        (0..ENTRIES).map(|number| workflow_command(format!("create case {} open", scattered_key(number)))).collect();
+    let last_version = COMMANDS / ENTRIES + 1;
+    let updates: Vec<Bytes> = (2..=last_version)
         .flat_map(|version| (0..ENTRIES).map(move |number| (version, number)))
-        .map(|(version, number)| case(format!("update case {} v{version} state-{version}", key(number))))
+        .map(|(version, number)| {
+            workflow_command(format!("update case {} v{version} state-{version}", scattered_key(number)))
+        })
         .collect();
-    let mut members: Vec<Bytes> = (0..100).map(|number| node(format!("join node n{number} zone 1000000"))).collect();
-    members.extend((0..1_000).map(|number| node(format!("spawn agent a{number} n{}", number % 100))));
+
+    let mut members: Vec<Bytes> =
+        (0..100).map(|number| cluster_command(format!("join node n{number} zone 1000000"))).collect();
+    members.extend((0..1_000).map(|number| cluster_command(format!("spawn agent a{number} n{}", number % 100))));
     let leases: Vec<Bytes> = (0..COMMANDS)
-        .map(|number| node(format!("allocate resource r{} a{} 1 for 1", number % 1_000, number % 1_000)))
+        .map(|number| cluster_command(format!("allocate resource r{} a{} 1 for 1", number % 1_000, number % 1_000)))
         .collect();
+
     println!("median of {samples}, {ENTRIES} entries, {COMMANDS} commands a sample");
-    println!("kv set               {:>8.0} ns", apply::<KeyValue>(samples, &initial_sets, &sets));
-    println!("kv set with a ttl    {:>8.0} ns", apply::<KeyValue>(samples, &initial_sets, &sets_with_ttl));
-    println!("kv set in a session  {:>8.0} ns", apply_in_session(samples, &sets));
-    println!("workflow update      {:>8.0} ns", apply::<Workflow>(samples, &cases, &updates));
-    println!("cluster allocate     {:>8.0} ns", apply::<ClusterMachine>(samples, &members, &leases));
+    println!("kv set               {:>8.0} ns", median_apply_nanos::<KeyValue>(samples, &initial_sets, &sets));
+    println!("kv set with a ttl    {:>8.0} ns", median_apply_nanos::<KeyValue>(samples, &initial_sets, &sets_with_ttl));
+    println!("kv set in a session  {:>8.0} ns", median_apply_nanos_in_session(samples, &sets));
+    println!("workflow update      {:>8.0} ns", median_apply_nanos::<Workflow>(samples, &cases, &updates));
+    println!("cluster allocate     {:>8.0} ns", median_apply_nanos::<ClusterMachine>(samples, &members, &leases));
     for (name, commands) in [("snapshot", &initial_sets), ("snapshot with ttls", &sets_with_ttl)] {
-        let (snapshot_ms, restore_ms, bytes) = snapshot(samples, commands);
+        let SnapshotCost { snapshot_ms, restore_ms, bytes } = measure_snapshot(samples, commands);
         println!("kv {name:<18}{snapshot_ms:>8.3} ms, restore {restore_ms:.3} ms, {bytes} bytes");
     }
 }

@@ -27,10 +27,10 @@ fn main() -> Result<()> {
             let mut race = Race::start(contender, &setup);
             let region = Region::new(COUNTING);
             race.run(ENTRIES);
-            race.finish().map_err(|fault| anyhow!(fault))?;
+            race.finish().map_err(|error| anyhow!(error))?;
             let change = region.change();
-            let grown = change.bytes_allocated.saturating_sub(change.bytes_deallocated);
-            line += &format!(" {:>10.1}", grown as f64 / 1e6);
+            let grown_bytes = change.bytes_allocated.saturating_sub(change.bytes_deallocated);
+            line += &format!(" {:>10.1}", grown_bytes as f64 / 1e6);
         }
         println!("{line}");
     }

@@ -49,16 +49,18 @@ impl LeaderHarness {
         let now = Now { mono: start.mono + TimeDelta::from_millis(400), ..start };
         config.validate()?;
         let node = Executor::recover(&config, NodeId(1), image, Tally::default(), 7, start);
+
+        // Elect the node, and then add the observers.
         let inputs = VecDeque::from([Input::DeadlineReached]);
         let mut harness =
             Self { node, inputs, delayed_replies: Vec::new(), now, reply_interval: 1, sent_to_observers: 0 };
-        harness.settle();
+        harness.process_inputs();
         if observers > 0 {
             let observe = (VOTERS + 1..=VOTERS + observers).map(NodeId).collect();
             harness
                 .inputs
                 .push_back(Input::Reconfigure(Box::new(MembershipChange { observe, ..MembershipChange::default() })));
-            harness.settle();
+            harness.process_inputs();
         }
         ensure!(harness.node.protocol().role() == Role::Leader, "the node leads");
         harness.reply_interval = reply_interval;
@@ -67,12 +69,12 @@ impl LeaderHarness {
     }
 
     /// Steps the leader until no input is left, and returns the elapsed time.
-    fn settle(&mut self) -> Duration {
+    fn process_inputs(&mut self) -> Duration {
         let start = Instant::now();
         while let Some(input) = self.inputs.pop_front() {
             let route = |output| {
                 let Output::Send(to, message) = output else { return };
-                let Some(reply) = reply_to(message) else { return };
+                let Some(reply) = accepting_reply(message) else { return };
                 let input = Input::Receive { from: to, message: reply };
                 let is_observer = to.0 > VOTERS;
                 if is_observer {
@@ -90,9 +92,9 @@ impl LeaderHarness {
     }
 
     /// Returns the nanoseconds per command, and the number of appends sent to observers per command.
-    fn sample(&mut self, batch: usize) -> (f64, f64) {
+    fn take_sample(&mut self, batch: usize) -> (f64, f64) {
         let mut elapsed = Duration::ZERO;
-        let before = self.sent_to_observers;
+        let sent_before = self.sent_to_observers;
         let payload = Bytes::from_static(&[7; 16]);
         for round in 0..COMMANDS / batch {
             let proposal = |number| Proposal::new(ClientId(0), RequestNumber(number), payload.clone());
@@ -100,15 +102,15 @@ impl LeaderHarness {
                 self.inputs.extend(self.delayed_replies.drain(..));
             }
             self.inputs.push_back(Input::Propose((1..=batch as u64).map(proposal).collect()));
-            elapsed += self.settle();
+            elapsed += self.process_inputs();
         }
-        let appends = (self.sent_to_observers - before) as f64 / COMMANDS as f64;
+        let appends = (self.sent_to_observers - sent_before) as f64 / COMMANDS as f64;
         (elapsed.as_nanos() as f64 / COMMANDS as f64, appends)
     }
 }
 
 /// The reply of a peer that grants every vote and accepts every append.
-fn reply_to(message: Message) -> Option<Message> {
+fn accepting_reply(message: Message) -> Option<Message> {
     match message {
         Message::PreVote(request) => {
             Some(Message::PreVoteReply(RequestVoteReply { term: request.term, vote_granted: true }))
@@ -117,8 +119,8 @@ fn reply_to(message: Message) -> Option<Message> {
             Some(Message::RequestVoteReply(RequestVoteReply { term: request.term, vote_granted: true }))
         }
         Message::AppendEntries(append) => {
-            let last = append.entries.last().map_or(append.prev_log_index, |entry| entry.index);
-            let outcome = AppendOutcome::Matched(last);
+            let last_index = append.entries.last().map_or(append.prev_log_index, |entry| entry.index);
+            let outcome = AppendOutcome::Matched(last_index);
             Some(Message::AppendEntriesReply(AppendEntriesReply {
                 term: append.term,
                 outcome,
@@ -150,7 +152,7 @@ fn main() -> Result<()> {
                 let mut best_nanos = f64::INFINITY;
                 let mut best_appends = 0.0;
                 for _ in 0..SAMPLES {
-                    let (nanos, appends) = LeaderHarness::new(observers, reply_interval)?.sample(batch);
+                    let (nanos, appends) = LeaderHarness::new(observers, reply_interval)?.take_sample(batch);
                     if nanos < best_nanos {
                         best_nanos = nanos;
                         best_appends = appends;

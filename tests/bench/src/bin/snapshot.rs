@@ -19,7 +19,7 @@ const ENTRIES: u64 = 10_000;
 const ROUNDS: usize = 200;
 
 /// Returns a payload that opens a session, followed by one `Set` per key.
-fn payloads() -> Vec<Bytes> {
+fn session_payloads() -> Vec<Bytes> {
     let commands = (2..ENTRIES + 2).map(|number| {
         let command = Operation::Set { key: format!("key-{number:08}"), value: format!("value {number:010}") }.encode();
         Payload::Command { session: LogIndex(1), acknowledged: RequestNumber(number - 1), command }.encode()
@@ -35,13 +35,13 @@ fn apply_all(payloads: &[Bytes]) -> Sessions<KeyValue> {
     sessions
 }
 
-/// Prints the best and the median time of `step`, divided by `parts`.
-fn measure<T>(name: &str, parts: u32, mut step: impl FnMut() -> T) {
+/// Prints the best and the median time of `step`, divided by `operations_per_step`.
+fn measure_and_print<T>(name: &str, operations_per_step: u32, mut step: impl FnMut() -> T) {
     let mut times: Vec<Duration> = Vec::with_capacity(ROUNDS);
     for _ in 0..ROUNDS {
         let start = computed();
         let output = black_box(step());
-        times.push((computed() - start) / parts);
+        times.push((computed() - start) / operations_per_step);
         drop(output); // Deallocation is not measured.
     }
     times.sort_unstable();
@@ -49,20 +49,20 @@ fn measure<T>(name: &str, parts: u32, mut step: impl FnMut() -> T) {
 }
 
 fn main() {
-    let payloads = payloads();
+    let payloads = session_payloads();
     let sessions = apply_all(&payloads);
     let data = sessions.snapshot();
     println!("{ENTRIES} entries, {} bytes", data.len());
-    measure("snapshot", 1, || sessions.snapshot());
-    measure("digest", 1, || sessions.digest());
-    measure("copy", 1, || sessions.clone());
-    measure("restore", 1, || {
+    measure_and_print("snapshot", 1, || sessions.snapshot());
+    measure_and_print("digest", 1, || sessions.digest());
+    measure_and_print("copy", 1, || sessions.clone());
+    measure_and_print("restore", 1, || {
         let mut restored = Sessions::<KeyValue>::default();
         restored.restore(&data).expect("a state of this machine");
         restored
     });
     let count = u32::try_from(payloads.len()).expect("the count fits in a u32");
-    measure("apply", count, || apply_all(&payloads));
+    measure_and_print("apply", count, || apply_all(&payloads));
     let mut restored = Sessions::<KeyValue>::default();
     restored.restore(&data).expect("a state of this machine");
     assert_eq!(restored.digest(), sessions.digest());

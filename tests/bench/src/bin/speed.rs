@@ -9,23 +9,27 @@ use quorumscope_core::types::{ClientId, LogIndex, NodeId, Time, TimeDelta};
 use quorumscope_lab::protocols::{ProtocolName, Settings};
 use quorumscope_lab::sim::{ClientSetup, MachineSetup, Network, Setup, Simulation, Workload};
 
+/// The number of runs for each configuration, and the length of each.
+const SEEDS: u64 = 100;
+const VIRTUAL_SECONDS: u64 = 30;
+
 fn main() {
-    for (nodes, checking, recording) in [(3, true, false), (5, false, false), (5, true, false), (5, true, true)] {
+    for (nodes, is_checking, is_recording) in [(3, true, false), (5, false, false), (5, true, false), (5, true, true)] {
         let start = Instant::now();
         let mut events = 0;
-        for seed in 0..100 {
-            let ids: Vec<_> = (1..=nodes).map(NodeId).collect();
+        for seed in 0..SEEDS {
+            let node_ids: Vec<_> = (1..=nodes).map(NodeId).collect();
             let workload = Workload::new(u32::MAX, 5, (TimeDelta(0), TimeDelta(50_000)));
             let client = |id| ClientSetup { workload: Some(workload), ..ClientSetup::manual(ClientId(id)) };
             let mut simulation = Simulation::new(Setup {
                 name: "speed".into(),
                 protocol: ProtocolName::Raft,
                 settings: Settings::default(),
-                voters: ids.clone(),
+                voters: node_ids.clone(),
                 rules: Switches::all_on(),
                 signer: Default::default(),
                 zones: Vec::new(),
-                nodes: ids,
+                nodes: node_ids,
                 clients: (1..=3).map(client).collect(),
                 seed,
                 network: Network { drop_ppm: 10_000, duplicate_ppm: 10_000, ..Network::default() },
@@ -35,9 +39,10 @@ fn main() {
                 committed: LogIndex(0),
             })
             .expect("valid");
-            simulation.set_recording(recording);
-            simulation.set_checking(checking);
-            for second in 1..=30 {
+
+            simulation.set_recording(is_recording);
+            simulation.set_checking(is_checking);
+            for second in 1..=VIRTUAL_SECONDS {
                 simulation.run_until(Time(second * 1_000_000));
                 drop(simulation.take_records());
             }
@@ -46,7 +51,7 @@ fn main() {
         }
         let seconds = start.elapsed().as_secs_f64();
         println!(
-            "{nodes} nodes, checking {checking}, recording {recording}: {events} events, {:.0} a second",
+            "{nodes} nodes, checking {is_checking}, recording {is_recording}: {events} events, {:.0} a second",
             events as f64 / seconds
         );
     }

@@ -11,7 +11,7 @@ use quorumscope_lab::scenario::ProtocolName;
 use quorumscope_lab::twins::{Bounds, enumerate};
 
 /// The default maximum number of scenarios per row.
-const SCENARIOS: u64 = 20_000;
+const DEFAULT_MAX_SCENARIOS: u64 = 20_000;
 
 /// The table's rows: the protocol, the disabled rules, and the number of views in which the twins are partitioned.
 const ROWS: [(ProtocolName, &[Rule], u32); 14] = [
@@ -32,7 +32,7 @@ const ROWS: [(ProtocolName, &[Rule], u32); 14] = [
 ];
 
 fn main() {
-    let max_scenarios = std::env::args().nth(1).and_then(|word| word.parse().ok()).unwrap_or(SCENARIOS);
+    let max_scenarios = std::env::args().nth(1).and_then(|word| word.parse().ok()).unwrap_or(DEFAULT_MAX_SCENARIOS);
     println!(
         "| protocol | off | views | scenarios within the bounds | carried out | something committed | seconds | breaks after |"
     );
@@ -41,13 +41,17 @@ fn main() {
         let start = Instant::now();
         let bounds = Bounds { views, scenarios: max_scenarios, seed: 1 };
         let report = enumerate(protocol, disabled_rules, bounds).expect("a Byzantine fault-tolerant protocol");
-        let names: Vec<String> = disabled_rules.iter().map(|rule| format!("`{}`", rule.name())).collect();
-        let names = if names.is_empty() { "nothing".into() } else { names.join(", ") };
-        let broken = report.first_violation.map_or("no".into(), |(after, _)| after.to_string());
+        let rule_names: Vec<String> = disabled_rules.iter().map(|rule| format!("`{}`", rule.name())).collect();
+        let rule_names = if rule_names.is_empty() { "nothing".into() } else { rule_names.join(", ") };
+        let violation_after = report.first_violation.map_or("no".into(), |(after, _)| after.to_string());
         let seconds = start.elapsed().as_secs_f64();
-        let all = report.total_scenarios;
-        let run = report.scenarios_run;
-        let committed = report.scenarios_with_commit;
-        println!("| {} | {names} | {views} | {all} | {run} | {committed} | {seconds:.1} | {broken} |", protocol.name());
+        let total_scenarios = report.total_scenarios;
+        let scenarios_run = report.scenarios_run;
+        let scenarios_with_commit = report.scenarios_with_commit;
+        println!(
+            "| {} | {rule_names} | {views} | {total_scenarios} | {scenarios_run} | {scenarios_with_commit} | \
+             {seconds:.1} | {violation_after} |",
+            protocol.name()
+        );
     }
 }

@@ -33,21 +33,21 @@ pub const ROOM: &str = "main";
 pub struct TestRelay {
     pub address: SocketAddr,
     stop: Option<oneshot::Sender<()>>,
-    running: JoinHandle<()>,
+    task: JoinHandle<()>,
 }
 
 impl TestRelay {
     pub async fn start() -> Self {
-        Self::watching(None).await
+        Self::start_watching(None).await
     }
 
     /// A relay whose room shows this cluster of daemons, if there is one.
-    pub async fn watching(cluster: Option<ClusterInfo>) -> Self {
+    pub async fn start_watching(cluster: Option<ClusterInfo>) -> Self {
         let settings = Settings {
             listen: "127.0.0.1:0".parse().unwrap(),
             page: None,
             allowed_hosts: Vec::new(),
-            rooms: vec![RoomSettings { name: ROOM.into(), tokens: tokens() }],
+            rooms: vec![RoomSettings { name: ROOM.into(), tokens: test_tokens() }],
         };
         let relay = Relay::bind(settings).await.unwrap();
         let address = relay.address();
@@ -55,82 +55,86 @@ impl TestRelay {
             relay.watch(ROOM, cluster);
         }
         let (stop, stopped) = oneshot::channel::<()>();
-        let running = tokio::spawn(async move {
+        let task = tokio::spawn(async move {
             relay.run(async { drop(stopped.await) }).await.unwrap();
         });
-        Self { address, stop: Some(stop), running }
+        Self { address, stop: Some(stop), task }
     }
 
     pub async fn stop(mut self) {
         drop(self.stop.take());
-        within("the relay stops", &mut self.running).await.unwrap();
+        with_timeout("the relay stops", &mut self.task).await.unwrap();
     }
 
-    pub fn live(&self) -> String {
+    pub fn live_url(&self) -> String {
         format!("ws://{}{LIVE_PATH}", self.address)
     }
 
-    pub fn peer(&self) -> String {
+    pub fn peer_url(&self) -> String {
         format!("ws://{}{PEER_PATH}", self.address)
     }
 
-    pub fn host(&self, nodes: u32) -> Host {
-        self.host_with(nodes, 0)
+    pub fn start_host(&self, nodes: u32) -> Host {
+        self.start_host_with_spares(nodes, 0)
     }
 
     /// Starts the given numbers of voters and of spare nodes, which are not members yet.
-    pub fn host_with(&self, nodes: u32, spares: u32) -> Host {
-        Host::start(self.settings(nodes, spares)).unwrap()
+    pub fn start_host_with_spares(&self, nodes: u32, spares: u32) -> Host {
+        Host::start(self.host_settings(nodes, spares)).unwrap()
     }
 
-    pub fn settings(&self, nodes: u32, spares: u32) -> HostSettings {
+    pub fn host_settings(&self, nodes: u32, spares: u32) -> HostSettings {
         HostSettings {
             name: "test".into(),
             protocol: ProtocolKind::Raft,
             config: Config::new((1..=nodes).map(NodeId).collect(), AllOn),
             spares,
             data: None,
-            url: self.peer(),
+            url: self.peer_url(),
             room: ROOM.into(),
-            node_token: tokens().node,
-            host_token: tokens().host,
+            node_token: test_tokens().node,
+            host_token: test_tokens().host,
         }
     }
 }
 
-pub fn tokens() -> Tokens {
+pub fn test_tokens() -> Tokens {
     Tokens { node: "node".into(), observer: "observer".into(), controller: "controller".into(), host: "host".into() }
 }
 
-pub async fn within<T>(what: &str, future: impl Future<Output = T>) -> T {
-    let done = tokio::time::timeout(TIMEOUT, future).await;
-    done.unwrap_or_else(|_| panic!("{what}: not within {TIMEOUT:?}"))
+/// Awaits `future`, and panics with `description` if it takes longer than [`TIMEOUT`].
+pub async fn with_timeout<T>(description: &str, future: impl Future<Output = T>) -> T {
+    let result = tokio::time::timeout(TIMEOUT, future).await;
+    result.unwrap_or_else(|_| panic!("{description}: not within {TIMEOUT:?}"))
 }
 
 /// One connection, as a browser or a node would make it.
-pub struct TestConnection(pub WebSocketStream<MaybeTlsStream<TcpStream>>);
+pub struct TestConnection {
+    pub socket: WebSocketStream<MaybeTlsStream<TcpStream>>,
+}
 
 impl TestConnection {
     pub async fn connect(url: &str) -> Self {
-        Self(within("connect", tokio_tungstenite::connect_async(url)).await.unwrap().0)
+        let (socket, _response) = with_timeout("connect", tokio_tungstenite::connect_async(url)).await.unwrap();
+        Self { socket }
     }
 
     /// Connects and says hello.
     pub async fn join(url: &str, role: Role, token: &str) -> Self {
-        let mut wire = Self::connect(url).await;
+        let mut connection = Self::connect(url).await;
         let hello = Hello { role, room: ROOM.into(), token: token.into(), cluster: None };
-        wire.send(&Frame::Hello(hello)).await;
-        wire
+        connection.send(&Frame::Hello(hello)).await;
+        connection
     }
 
     pub async fn send(&mut self, frame: &Frame) {
-        within("send", self.0.send(Message::Binary(frame.encode()))).await.unwrap();
+        with_timeout("send", self.socket.send(Message::Binary(frame.encode()))).await.unwrap();
     }
 
     /// The next frame; `None` once the connection is closed.
-    pub async fn next(&mut self) -> Option<Frame> {
+    pub async fn next_frame(&mut self) -> Option<Frame> {
         loop {
-            match within("a frame", self.0.next()).await? {
+            match with_timeout("a frame", self.socket.next()).await? {
                 Ok(Message::Binary(bytes)) => return Some(Frame::decode(&bytes).expect("the relay sends frames")),
                 Ok(Message::Close(_)) | Err(_) => return None,
                 Ok(Message::Text(_) | Message::Ping(_) | Message::Pong(_) | Message::Frame(_)) => {}
@@ -140,41 +144,41 @@ impl TestConnection {
 
     /// Reads until the connection closes, and returns the problem that the relay reported.
     pub async fn close_reason(&mut self) -> Option<Problem> {
-        let mut last = None;
-        while let Some(frame) = self.next().await {
+        let mut last_problem = None;
+        while let Some(frame) = self.next_frame().await {
             if let Frame::Problem(problem) = frame {
-                last = Some(problem);
+                last_problem = Some(problem);
             }
         }
-        last
+        last_problem
     }
 }
 
 /// An observer or controller that folds the received frames into a view.
 pub struct Watcher {
-    pub wire: TestConnection,
+    pub connection: TestConnection,
     pub view: View,
     pub cluster: Option<ClusterInfo>,
     pub records: Vec<Record>,
-    commands: u64,
+    last_command_number: u64,
 }
 
 impl Watcher {
     pub async fn controller(relay: &TestRelay) -> Self {
-        Self::over(TestConnection::join(&relay.live(), Role::Controller, &tokens().controller).await)
+        Self::new(TestConnection::join(&relay.live_url(), Role::Controller, &test_tokens().controller).await)
     }
 
     pub async fn observer(relay: &TestRelay) -> Self {
-        Self::over(TestConnection::join(&relay.live(), Role::Observer, &tokens().observer).await)
+        Self::new(TestConnection::join(&relay.live_url(), Role::Observer, &test_tokens().observer).await)
     }
 
-    pub fn over(wire: TestConnection) -> Self {
-        Self { wire, view: View::default(), cluster: None, records: Vec::new(), commands: 0 }
+    pub fn new(connection: TestConnection) -> Self {
+        Self { connection, view: View::default(), cluster: None, records: Vec::new(), last_command_number: 0 }
     }
 
     /// Receives and applies one frame.
-    async fn read(&mut self) -> Frame {
-        let frame = self.wire.next().await.expect("the relay keeps the connection");
+    async fn receive_frame(&mut self) -> Frame {
+        let frame = self.connection.next_frame().await.expect("the relay keeps the connection");
         match &frame {
             Frame::Cluster(cluster) => self.cluster = Some(cluster.clone()),
             Frame::Records(records) => {
@@ -190,36 +194,36 @@ impl Watcher {
     }
 
     /// Reads until the view meets a condition.
-    pub async fn until(&mut self, what: &str, mut condition: impl FnMut(&View) -> bool) {
-        within(what, async {
+    pub async fn wait_until(&mut self, description: &str, mut condition: impl FnMut(&View) -> bool) {
+        with_timeout(description, async {
             while !condition(&self.view) {
-                self.read().await;
+                self.receive_frame().await;
             }
         })
         .await;
     }
 
     /// Reads until a record has arrived.
-    pub async fn until_record(&mut self, what: &str, mut is_wanted: impl FnMut(&Record) -> bool) {
+    pub async fn wait_for_record(&mut self, description: &str, mut is_wanted: impl FnMut(&Record) -> bool) {
         let mut checked = 0;
-        within(what, async {
+        with_timeout(description, async {
             while !self.records[checked..].iter().any(&mut is_wanted) {
                 checked = self.records.len();
-                self.read().await;
+                self.receive_frame().await;
             }
         })
         .await;
     }
 
     /// Sends a command and reads until the response arrives.
-    pub async fn command(&mut self, command: Command) -> Result<(), Problem> {
-        self.commands += 1;
-        let number = self.commands;
-        self.wire.send(&Frame::Command { number, command }).await;
-        within("a command's answer", async {
+    pub async fn send_command(&mut self, command: Command) -> Result<(), Problem> {
+        self.last_command_number += 1;
+        let number = self.last_command_number;
+        self.connection.send(&Frame::Command { number, command }).await;
+        with_timeout("a command's answer", async {
             loop {
-                if let Frame::Done { number: done, problem } = self.read().await
-                    && done == number
+                if let Frame::Done { number: completed_number, problem } = self.receive_frame().await
+                    && completed_number == number
                 {
                     return problem.map_or(Ok(()), Err);
                 }
@@ -229,7 +233,7 @@ impl Watcher {
     }
 
     /// The running leader of the highest term, if all running nodes know it.
-    pub fn leader(view: &View) -> Option<NodeId> {
+    pub fn agreed_leader(view: &View) -> Option<NodeId> {
         let running_nodes = || view.nodes.iter().filter(|(_, node)| node.liveness == Liveness::Up);
         let leaders = running_nodes().filter(|(_, node)| node.status.role == NodeRole::Leader);
         let (leader, _) = leaders.max_by_key(|(_, node)| node.status.term)?;
@@ -237,52 +241,54 @@ impl Watcher {
     }
 
     /// Waits for a leader that all running nodes follow.
-    pub async fn elect(&mut self) -> NodeId {
-        self.until("a leader", |view| view.nodes.len() == 3 && Self::leader(view).is_some()).await;
-        Self::leader(&self.view).unwrap()
+    pub async fn wait_for_leader(&mut self) -> NodeId {
+        self.wait_until("a leader", |view| view.nodes.len() == 3 && Self::agreed_leader(view).is_some()).await;
+        Self::agreed_leader(&self.view).unwrap()
     }
 
     /// Sets x, and reads until the client receives the response.
-    pub async fn set(&mut self, value: &str) {
+    pub async fn set_x(&mut self, value: &str) {
         let operation = Operation::Set { key: "x".into(), value: value.into() };
         let text = operation.to_string();
         // A host that has just started may not have reached the relay yet.
-        within("a host accepts the write", async {
-            while let Err(problem) = self.command(Command::Propose { to: None, operation: operation.encode() }).await {
+        with_timeout("a host accepts the write", async {
+            while let Err(problem) =
+                self.send_command(Command::Propose { to: None, operation: operation.encode() }).await
+            {
                 assert_eq!(problem.code, ErrorCode::NoHost, "{problem:?}");
                 tokio::time::sleep(Duration::from_millis(50)).await;
             }
         })
         .await;
-        self.until(&format!("{text} is done"), |view| {
+        self.wait_until(&format!("{text} is done"), |view| {
             let mut operations = view.clients.values().flat_map(|client| &client.operations);
-            operations.any(|seen| {
-                seen.operation.as_kv() == Some(&operation) && matches!(seen.completion, Some((_, Verdict::Ok, _)))
+            operations.any(|call| {
+                call.operation.as_kv() == Some(&operation) && matches!(call.completion, Some((_, Verdict::Ok, _)))
             })
         })
         .await;
     }
 
     /// Reads until the view matches each node's own reported state.
-    pub async fn agree_with(&mut self, host: &Host, nodes: u32) {
+    pub async fn wait_until_view_matches(&mut self, host: &Host, nodes: u32) {
         for id in (1..=nodes).map(NodeId) {
-            within("the view agrees with the node", async {
+            with_timeout("the view agrees with the node", async {
                 loop {
                     let report = host.report(id).await.expect("the node runs");
-                    if let Some(shown) = self.view.nodes.get(&id)
-                        && shown.log == report.log
-                        && shown.durable == report.status.durable
-                        && shown.state == Some(report.state)
-                        && shown.status.role == report.status.role
-                        && shown.status.term == report.status.term
-                        && shown.status.voted_for == report.status.voted_for
-                        && shown.status.leader == report.status.leader
-                        && shown.status.commit == report.status.commit
-                        && shown.status.applied == report.status.applied
+                    if let Some(node_view) = self.view.nodes.get(&id)
+                        && node_view.log == report.log
+                        && node_view.durable == report.status.durable
+                        && node_view.state == Some(report.state)
+                        && node_view.status.role == report.status.role
+                        && node_view.status.term == report.status.term
+                        && node_view.status.voted_for == report.status.voted_for
+                        && node_view.status.leader == report.status.leader
+                        && node_view.status.commit == report.status.commit
+                        && node_view.status.applied == report.status.applied
                     {
                         return;
                     }
-                    self.read().await;
+                    self.receive_frame().await;
                 }
             })
             .await;

@@ -10,27 +10,27 @@ use quorumscope_core::types::{NodeId, Term};
 use quorumscope_core::wire::{Hello, Role};
 use quorumscope_server::{Clock, MemoryStore, Node, NodeSettings, RelayAddress};
 
-use super::harness::{ROOM, TestRelay, tokens, within};
+use super::harness::{ROOM, TestRelay, test_tokens, with_timeout};
 
-const CLUSTER: u64 = 9;
+const CLUSTER_ID: u64 = 9;
 
-fn start(relay: &TestRelay, node: NodeId) -> Node {
+fn start_node(relay: &TestRelay, node: NodeId) -> Node {
     let role = Role::Node(node);
-    let token = tokens().node;
-    let hello = Hello { role, room: ROOM.into(), token, cluster: Some(CLUSTER) };
+    let token = test_tokens().node;
+    let hello = Hello { role, room: ROOM.into(), token, cluster: Some(CLUSTER_ID) };
     let settings = NodeSettings {
         node,
-        cluster: CLUSTER,
+        cluster: CLUSTER_ID,
         config: Config::new((1..=3).map(NodeId).collect(), AllOn),
-        relay: Some(RelayAddress { url: relay.peer(), hello }),
+        relay: Some(RelayAddress { url: relay.peer_url(), hello }),
         seed: u64::from(node.0),
         clock: Clock::since_epoch(0),
     };
-    Node::start(settings, MemoryStore::formatted(CLUSTER, node, &[1, 2, 3].map(NodeId))).expect("a formatted store")
+    Node::start(settings, MemoryStore::formatted(CLUSTER_ID, node, &[1, 2, 3].map(NodeId))).expect("a formatted store")
 }
 
 /// Waits for a leader with `followers` followers that have all committed entries. Returns its index and term.
-async fn leader(nodes: &[(NodeId, Node)], followers: usize) -> (usize, Term) {
+async fn await_leader(nodes: &[(NodeId, Node)], followers: usize) -> (usize, Term) {
     loop {
         for (index, (_, node)) in nodes.iter().enumerate() {
             let Some(report) = node.report().await else { continue };
@@ -48,10 +48,10 @@ async fn leader(nodes: &[(NodeId, Node)], followers: usize) -> (usize, Term) {
 }
 
 /// Stops the leader. A new term must begin before it exits, so that no node waits for an election timeout.
-async fn stop_leader(mut nodes: Vec<(NodeId, Node)>) {
-    let (index, term) = within("a leader", leader(&nodes, nodes.len() - 1)).await;
+async fn assert_shutdown_starts_new_term(mut nodes: Vec<(NodeId, Node)>) {
+    let (index, term) = with_timeout("a leader", await_leader(&nodes, nodes.len() - 1)).await;
     let (_, old_leader) = nodes.remove(index);
-    within("the leader stops", old_leader.stop()).await;
+    with_timeout("the leader stops", old_leader.stop()).await;
     let mut highest_term = Term(0);
     for (_, node) in &nodes {
         highest_term = highest_term.max(node.report().await.expect("the node is up").status.term);
@@ -66,7 +66,7 @@ async fn stop_leader(mut nodes: Vec<(NodeId, Node)>) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn shutdown_transfers_leadership() {
     let relay = TestRelay::start().await;
-    stop_leader((1..=3).map(NodeId).map(|node| (node, start(&relay, node))).collect()).await;
+    assert_shutdown_starts_new_term((1..=3).map(NodeId).map(|node| (node, start_node(&relay, node))).collect()).await;
     relay.stop().await;
 }
 
@@ -74,11 +74,12 @@ async fn shutdown_transfers_leadership() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn shutdown_transfer_skips_observers() {
     let relay = TestRelay::start().await;
-    let nodes: Vec<(NodeId, Node)> = (1..=4).map(NodeId).map(|node| (node, start(&relay, node))).collect();
-    let (index, _) = within("a leader", leader(&nodes, 2)).await;
+    let nodes: Vec<(NodeId, Node)> = (1..=4).map(NodeId).map(|node| (node, start_node(&relay, node))).collect();
+    let (index, _) = with_timeout("a leader", await_leader(&nodes, 2)).await;
     let change = MembershipChange { observe: vec![NodeId(4)], ..MembershipChange::default() };
-    let response = nodes[index].1.change_members(change).await;
+    let (_, leader) = &nodes[index];
+    let response = leader.change_members(change).await;
     assert!(matches!(response, Some(OperatorResponse::ChangeAccepted { .. })), "{response:?}");
-    stop_leader(nodes).await;
+    assert_shutdown_starts_new_term(nodes).await;
     relay.stop().await;
 }

@@ -10,14 +10,14 @@ use quorumscope_tests::cluster::Cluster;
 use quorumscope_tests::wait_until;
 use serde_json::json;
 
-use super::{binary, raft};
+use super::{binary, raft_plan};
 
 #[test]
 fn faults_preserve_linearizability_and_durability() {
     let length = Duration::ZERO;
-    let hold = Duration::from_millis(400);
+    let hold_time = Duration::from_millis(400);
     let report =
-        chaos::run(&Settings { binary: &binary(), protocol: "raft", seed: 1, length, hold, stale_reads: false });
+        chaos::run(&Settings { binary: &binary(), protocol: "raft", seed: 1, length, hold_time, stale_reads: false });
     println!("{report}");
     assert_eq!(report.rounds, Fault::fault_list("raft", true).len());
     assert!(report.completed > report.rounds * 3, "the clients got no responses");
@@ -27,26 +27,26 @@ fn faults_preserve_linearizability_and_durability() {
 #[ignore = "it takes half a minute; `cargo xtask chaos --protocol shards` runs it for longer"]
 fn range_moves_preserve_counter_and_watch_events() {
     let length = Duration::ZERO;
-    let hold = Duration::from_millis(400);
+    let hold_time = Duration::from_millis(400);
     let protocol = chaos::SHARDS;
-    let report = chaos::run(&Settings { binary: &binary(), protocol, seed: 1, length, hold, stale_reads: false });
+    let report = chaos::run(&Settings { binary: &binary(), protocol, seed: 1, length, hold_time, stale_reads: false });
     println!("{report}");
     assert_eq!(report.rounds, Fault::fault_list(protocol, true).len());
 }
 
 #[test]
 fn linearizability_check_rejects_stale_reads() {
-    let cluster = Cluster::launch(raft());
+    let cluster = Cluster::launch(raft_plan());
     let recorder = Recorder::default();
     let key = String::from("x");
-    let mut client = Client::new(&cluster, 1, ClientStyle { session: SessionKind::None, reads: "stale" }, 1);
+    let mut client = Client::new(&cluster, 1, ClientStyle { session: SessionKind::None, read_consistency: "stale" }, 1);
     // n3 receives nothing from now on, so it falls behind.
     for node in [1, 2] {
-        cluster.inject(node, &json!({ "cut": ["n3"] }));
+        cluster.set_faults(node, &json!({ "cut": ["n3"] }));
     }
     wait_until("a write is acknowledged", || {
         client.perform(&recorder, 1, Operation::Set { key: key.clone(), value: "new".into() });
-        recorder.counts().0 > 0
+        recorder.completed_count() > 0
     });
     assert_eq!(recorder.verdict(), Verdict::Linearizable);
     wait_until("the checker rejects a read from n3", || {

@@ -7,29 +7,31 @@ use quorumscope_tests::cluster::Cluster;
 use quorumscope_tests::wait_until;
 use serde_json::{Value, json};
 
-use super::raft;
+use super::raft_plan;
 
 /// A node does not log short stalls.
-const LONG_FAULT: Duration = Duration::from_millis(500);
+const LOGGED_STALL_DURATION: Duration = Duration::from_millis(500);
 
 const MAX_ATTEMPTS: usize = 5;
 
-fn analysis(cluster: &Cluster) -> Value {
-    let mut command = cluster.command("analyze --json");
-    let output = command.args(cluster.nodes().into_iter().map(|node| cluster.sandbox.log(node))).output();
+fn analyze_logs(cluster: &Cluster) -> Value {
+    let mut command = cluster.cli_command("analyze --json");
+    let output = command.args(cluster.nodes().into_iter().map(|node| cluster.sandbox.log_path(node))).output();
     serde_json::from_slice(&output.expect("the program starts").stdout).expect("an analysis")
 }
 
-/// Repeats `fault` on the leader until the analysis names `cause`. A chance election can make a fault miss the leader.
-fn assert_diagnoses(cause: &str, fault: impl Fn(&mut Cluster, u16)) {
-    let mut cluster = Cluster::launch(raft());
+/// Repeats `inject_fault` on the leader until the analysis names `cause`. A chance election can make a fault
+/// miss the leader.
+fn assert_diagnoses(cause: &str, inject_fault: impl Fn(&mut Cluster, u16)) {
+    let mut cluster = Cluster::launch(raft_plan());
     for _ in 0..MAX_ATTEMPTS {
         cluster.set("key", "before");
-        let leader = cluster.leader();
-        fault(&mut cluster, leader);
+        let leader = cluster.await_leader();
+        inject_fault(&mut cluster, leader);
         let index = cluster.set("key", "after");
         cluster.await_applied(leader, index);
-        let analysis = analysis(&cluster);
+
+        let analysis = analyze_logs(&cluster);
         assert_eq!(analysis["checks"][0]["holds"], true, "{analysis:#}");
         for tenure in analysis["leaders"].as_array().expect("a list") {
             let lane = &analysis["lanes"][tenure["leader"].as_u64().expect("a lane") as usize];
@@ -38,14 +40,14 @@ fn assert_diagnoses(cause: &str, fault: impl Fn(&mut Cluster, u16)) {
             }
         }
     }
-    panic!("no `{cause}` in {:#}", analysis(&cluster)["leaders"]);
+    panic!("no `{cause}` in {:#}", analyze_logs(&cluster)["leaders"]);
 }
 
 #[test]
 fn analyzer_diagnoses_killed_leader() {
     assert_diagnoses("process_ended", |cluster, leader| {
         cluster.kill(&[leader]);
-        cluster.leader();
+        cluster.await_leader();
         cluster.start(leader);
     });
 }
@@ -54,7 +56,7 @@ fn analyzer_diagnoses_killed_leader() {
 fn analyzer_diagnoses_leader_shutdown() {
     assert_diagnoses("shutdown", |cluster, leader| {
         cluster.terminate(leader);
-        cluster.leader();
+        cluster.await_leader();
         cluster.start(leader);
     });
 }
@@ -64,7 +66,7 @@ fn analyzer_diagnoses_paused_leader() {
     assert_diagnoses("paused", |cluster, leader| {
         cluster.pause(leader);
         cluster.set("key", "meanwhile");
-        sleep(LONG_FAULT);
+        sleep(LOGGED_STALL_DURATION);
         cluster.resume();
     });
 }
@@ -72,10 +74,10 @@ fn analyzer_diagnoses_paused_leader() {
 #[test]
 fn analyzer_diagnoses_hung_disk() {
     assert_diagnoses("slow_disk", |cluster, leader| {
-        cluster.inject(leader, &json!({ "disk_hangs": true }));
+        cluster.set_faults(leader, &json!({ "disk_hangs": true }));
         cluster.set("key", "meanwhile");
-        wait_until("another node leads", || cluster.leader() != leader);
-        sleep(LONG_FAULT);
-        cluster.inject(leader, &json!({}));
+        wait_until("another node leads", || cluster.await_leader() != leader);
+        sleep(LOGGED_STALL_DURATION);
+        cluster.set_faults(leader, &json!({}));
     });
 }

@@ -3,33 +3,33 @@
 use quorumscope_tests::cluster::{Cluster, ClusterPlan};
 use quorumscope_tests::eventually;
 
-use super::{binary, fill, raft, session};
+use super::{binary, open_session, raft_plan, write_keys};
 
-fn survives_sigkill_of_one_and_of_all(protocol: &str) {
+fn assert_survives_node_and_cluster_sigkill(protocol: &str) {
     let mut cluster = Cluster::launch(ClusterPlan::new(&binary(), protocol).with_snapshots_every(8));
     let mut pairs = Vec::new();
-    fill(&cluster, "first", 10, &mut pairs);
-    let leader = cluster.leader();
+    write_keys(&cluster, "first", 10, &mut pairs);
+    let leader = cluster.await_leader();
     cluster.kill(&[leader]);
-    let index = fill(&cluster, "without-one", 10, &mut pairs);
+    let index = write_keys(&cluster, "without-one", 10, &mut pairs);
     cluster.start(leader);
-    cluster.assert_holds(leader, index, &pairs);
+    cluster.assert_has_keys(leader, index, &pairs);
 
     cluster.kill(&cluster.nodes());
     cluster.start_all();
     assert_eq!(cluster.get("without-one/9").as_deref(), Some("without-one 9"));
-    let index = fill(&cluster, "after-all", 2, &mut pairs);
+    let index = write_keys(&cluster, "after-all", 2, &mut pairs);
     for node in cluster.nodes() {
-        cluster.assert_holds(node, index, &pairs);
+        cluster.assert_has_keys(node, index, &pairs);
     }
 }
 
-/// The peers hold such a snapshot only in its file.
+/// The snapshot is so large that the peers hold it only in its file, not in memory.
 #[test]
 fn node_installs_large_snapshot_and_restarts() {
     for protocol in ["raft", "paxos"] {
         let mut cluster = Cluster::launch(ClusterPlan::new(&binary(), protocol).with_snapshots_every(128));
-        let lagging_node = cluster.others(cluster.leader())[0];
+        let lagging_node = cluster.other_voters(cluster.await_leader())[0];
         let mut pairs = Vec::new();
         cluster.kill(&[lagging_node]);
         for number in 0..260 {
@@ -40,10 +40,10 @@ fn node_installs_large_snapshot_and_restarts() {
                 pairs.push((key, value));
             }
         }
-        let index = fill(&cluster, "small", 130, &mut pairs);
+        let index = write_keys(&cluster, "small", 130, &mut pairs);
         for _ in 0..2 {
             cluster.start(lagging_node);
-            cluster.assert_holds(lagging_node, index, &pairs);
+            cluster.assert_has_keys(lagging_node, index, &pairs);
             cluster.kill(&[lagging_node]);
         }
     }
@@ -51,61 +51,65 @@ fn node_installs_large_snapshot_and_restarts() {
 
 #[test]
 fn raft_survives_node_and_cluster_sigkill() {
-    survives_sigkill_of_one_and_of_all("raft");
+    assert_survives_node_and_cluster_sigkill("raft");
 }
 
 #[test]
 fn paxos_survives_node_and_cluster_sigkill() {
-    survives_sigkill_of_one_and_of_all("paxos");
+    assert_survives_node_and_cluster_sigkill("paxos");
 }
 
 #[test]
 fn pbft_survives_node_and_cluster_sigkill() {
-    survives_sigkill_of_one_and_of_all("pbft");
+    assert_survives_node_and_cluster_sigkill("pbft");
 }
 
 #[test]
 fn hotstuff_survives_node_and_cluster_sigkill() {
-    survives_sigkill_of_one_and_of_all("hotstuff");
+    assert_survives_node_and_cluster_sigkill("hotstuff");
 }
 
 #[test]
 fn hybrid_survives_node_and_cluster_sigkill() {
-    survives_sigkill_of_one_and_of_all("hybrid");
+    assert_survives_node_and_cluster_sigkill("hybrid");
 }
 
 #[test]
 fn restored_cluster_keeps_data_and_sessions() {
-    let mut old = Cluster::launch(raft());
+    let mut old_cluster = Cluster::launch(raft_plan());
     let mut pairs = Vec::new();
-    let headers = session(&old);
-    assert_eq!(old.retry("PUT /kv/once", &headers, "first").status, 200);
-    old.set("once", "second");
-    let old_index = fill(&old, "kept", 10, &mut pairs);
-    eventually("the backup succeeds", || old.try_run("admin backup saved").ok());
-    old.set("late", "not in the backup");
-    old.kill(&old.nodes());
+    let headers = open_session(&old_cluster);
+    assert_eq!(old_cluster.retry_request("PUT /kv/once", &headers, "first").status, 200);
+    old_cluster.set("once", "second");
+    let old_index = write_keys(&old_cluster, "kept", 10, &mut pairs);
+    eventually("the backup succeeds", || old_cluster.try_run_cli("admin backup saved").ok());
+    old_cluster.set("late", "not in the backup");
+    old_cluster.kill(&old_cluster.nodes());
 
-    let mut new = Cluster::restore(raft(), &old.sandbox.dir.join("saved"));
-    let retry = new.retry("PUT /kv/once", &headers, "first");
-    assert_eq!((retry.status, retry.text("previous")), (200, None), "the retry gets its first response: {retry:?}");
-    assert_eq!(new.get("once").as_deref(), Some("second"));
-    assert_eq!(new.get("late"), None);
-    let index = new.set("new", "write");
+    let mut new_cluster = Cluster::restore(raft_plan(), &old_cluster.sandbox.dir.join("saved"));
+    let retried_write = new_cluster.retry_request("PUT /kv/once", &headers, "first");
+    assert_eq!(
+        (retried_write.status, retried_write.string_field("previous")),
+        (200, None),
+        "the retry gets its first response: {retried_write:?}"
+    );
+    assert_eq!(new_cluster.get("once").as_deref(), Some("second"));
+    assert_eq!(new_cluster.get("late"), None);
+    let index = new_cluster.set("new", "write");
     assert!(index > old_index + (1 << 32), "indexes continue far above the old cluster's, not at {index}");
-    for node in new.nodes() {
-        new.assert_holds(node, index, &pairs);
+    for node in new_cluster.nodes() {
+        new_cluster.assert_has_keys(node, index, &pairs);
     }
 }
 
 #[test]
 fn kv_command_sets_gets_and_deletes() {
-    let cluster = Cluster::launch(raft());
-    cluster.run("kv set app/x 1");
+    let cluster = Cluster::launch(raft_plan());
+    cluster.run_cli("kv set app/x 1");
     assert_eq!(cluster.get("app/x").as_deref(), Some("1"));
     cluster.set("app/x", "two");
-    assert_eq!(cluster.run("kv get app/x").trim(), "two");
-    cluster.run("kv delete app/x");
+    assert_eq!(cluster.run_cli("kv get app/x").trim(), "two");
+    cluster.run_cli("kv delete app/x");
     assert_eq!(cluster.get("app/x"), None);
-    assert!(cluster.try_run("kv get app/x").is_err());
+    assert!(cluster.try_run_cli("kv get app/x").is_err());
 }

@@ -2,8 +2,8 @@
 
 use std::fs;
 
-use quorumscope_tests::cluster::{Cluster, number};
-use quorumscope_tests::federation::{self, AgentClient, processes, region_of};
+use quorumscope_tests::cluster::{Cluster, node_number};
+use quorumscope_tests::federation::{self, AgentClient, nodes_in_region, region_of};
 use quorumscope_tests::{eventually, wait_until};
 use serde_json::{Value, json};
 
@@ -11,62 +11,64 @@ use super::binary;
 
 /// Runs a command with the endpoints of one region.
 fn run_in_region(cluster: &Cluster, region: &str, command: &str) -> Result<String, String> {
-    cluster.try_run(&format!("{command} --client cluster/client-{region}.toml"))
+    cluster.try_run_cli(&format!("{command} --client cluster/client-{region}.toml"))
 }
 
 /// The command must be safe to repeat.
-fn retry(cluster: &Cluster, region: &str, command: &str) -> String {
+fn retry_in_region(cluster: &Cluster, region: &str, command: &str) -> String {
     eventually(&format!("`{command}` succeeds in {region}"), || run_in_region(cluster, region, command).ok())
 }
 
-fn await_rejection(cluster: &Cluster, command: &str, sentence: &str) {
-    wait_until(&format!("`{command}` is rejected with `{sentence}`"), || {
-        cluster.try_run(command).unwrap_err().contains(sentence)
+fn await_rejection(cluster: &Cluster, command: &str, expected_error: &str) {
+    wait_until(&format!("`{command}` is rejected with `{expected_error}`"), || {
+        cluster.try_run_cli(command).unwrap_err().contains(expected_error)
     });
 }
 
 fn serving_region(response: &Value) -> &'static str {
-    region_of(number(&response["host"]).expect("a response names its host"))
+    region_of(node_number(&response["host"]).expect("a response names its host"))
 }
 
 /// Moves the global agent until a write is answered in this region.
-fn move_to(cluster: &Cluster, global: &mut AgentClient, region: &str) {
+fn move_global_agent(cluster: &Cluster, global_client: &mut AgentClient, region: &str) {
     wait_until(&format!("the global agent serves in {region}"), || {
         let _ = run_in_region(cluster, region, &format!("agent migrate visits --to {region}"));
-        serving_region(&global.increment()) == region
+        serving_region(&global_client.increment()) == region
     });
 }
 
 /// A global agent survives the loss of its region, and a regional agent survives the loss of the global level.
 #[test]
 fn agents_survive_outage_of_other_level() {
-    let plan = federation::regions(&binary(), "--latency 5ms").with("NODE_SEGMENT_BYTES", 1 << 20);
-    let mut cluster = Cluster::launch(plan.with("CONSENSUS_SNAPSHOT_THRESHOLD", 16));
+    let plan = federation::multi_region_plan(&binary(), "--latency 5ms").with_override("NODE_SEGMENT_BYTES", 1 << 20);
+    let mut cluster = Cluster::launch(plan.with_override("CONSENSUS_SNAPSHOT_THRESHOLD", 16));
     fs::write(cluster.sandbox.dir.join("visits.wat"), include_str!("../../../../federation/core/agents/counter.wat"))
         .unwrap();
 
     // The voter of us is full, so a global agent runs there on a node that no gateway's configuration lists.
-    retry(&cluster, "us", "agent run counter --name ballast --reserve-cpu-milli 4000");
-    cluster.run("config add-node --dir cluster --region us");
-    fs::write(cluster.sandbox.dir.join("invitation"), retry(&cluster, "us", "federation invite")).unwrap();
-    cluster.run("federation join --config cluster/n8/node.toml --invitation invitation --timeout 60s");
+    retry_in_region(&cluster, "us", "agent run counter --name ballast --reserve-cpu-milli 4000");
+    cluster.run_cli("config add-node --dir cluster --region us");
+    fs::write(cluster.sandbox.dir.join("invitation"), retry_in_region(&cluster, "us", "federation invite")).unwrap();
+    cluster.run_cli("federation join --config cluster/n8/node.toml --invitation invitation --timeout 60s");
     cluster.start(8);
 
-    retry(&cluster, "eu", "agent run counter --name own");
-    retry(&cluster, "ap", "agent run visits.wat --global");
-    let mut regional = AgentClient::through(&cluster, &[4], "own", "s");
-    let mut global = AgentClient::through(&cluster, &[1, 2, 3], "visits", "s");
-    regional.increment();
-    move_to(&cluster, &mut global, "us");
+    retry_in_region(&cluster, "eu", "agent run counter --name own");
+    retry_in_region(&cluster, "ap", "agent run visits.wat --global");
+    let mut regional_client = AgentClient::with_nodes(&cluster, &[4], "own", "s");
+    let mut global_client = AgentClient::with_nodes(&cluster, &[1, 2, 3], "visits", "s");
+    regional_client.increment();
+    move_global_agent(&cluster, &mut global_client, "us");
     // From here on the gateway of us knows none of its region's voters.
     for change in ["promote n8", "demote n5"] {
-        retry(&cluster, "us", &format!("federation {change}"));
+        retry_in_region(&cluster, "us", &format!("federation {change}"));
     }
-    move_to(&cluster, &mut global, "eu");
-    let count = global.increment()["number"].clone();
+    move_global_agent(&cluster, &mut global_client, "eu");
+    let count = global_client.increment()["number"].clone();
     for (region, agent) in [("eu", "visits"), ("us", "g1"), ("ap", "visits")] {
-        assert_eq!(retry(&cluster, region, &format!("agent call {agent} --read")), format!("{count}\n"));
+        assert_eq!(retry_in_region(&cluster, region, &format!("agent call {agent} --read")), format!("{count}\n"));
     }
+
+    // Commands that confuse the global and the regional level are rejected.
     await_rejection(&cluster, "agent run counter", "add --global");
     await_rejection(
         &cluster,
@@ -86,44 +88,47 @@ fn agents_survive_outage_of_other_level() {
     await_rejection(&cluster, "agent mailboxes", "mailboxes belong to a region");
     await_rejection(&cluster, "federation quarantine n2", "the regions and their gateways are fixed");
 
-    let eu = processes(&cluster, "eu");
-    cluster.kill(&eu);
-    assert_eq!(global.repeat(json!({ "number": 1 }))["number"], count, "a retry gets the first response");
-    assert_ne!(serving_region(&global.increment()), "eu");
+    // The global agent survives the loss of its region.
+    let eu_nodes = nodes_in_region(&cluster, "eu");
+    cluster.kill(&eu_nodes);
+    assert_eq!(global_client.resend(json!({ "number": 1 }))["number"], count, "a retry gets the first response");
+    assert_ne!(serving_region(&global_client.increment()), "eu");
     for (command, rows) in
         [("federation status", &["n1 eu yes down"][..]), ("agent why visits", &["us holder", "ap holder"])]
     {
         wait_until(&format!("`{command}` shows the global level"), || {
-            let output = retry(&cluster, "ap", command).split_whitespace().collect::<Vec<_>>().join(" ");
+            let output = retry_in_region(&cluster, "ap", command).split_whitespace().collect::<Vec<_>>().join(" ");
             rows.iter().any(|row| output.contains(row))
         });
     }
     await_rejection(&cluster, "agent call own --client cluster/client-ap.toml", "no running agent");
 
     // The region returns with its own agent, and gives up the global one.
-    for node in &eu {
+    for node in &eu_nodes {
         cluster.start(*node);
     }
-    regional.increment();
+    regional_client.increment();
     wait_until("eu has released the global agent", || {
-        move_to(&cluster, &mut global, "us");
-        !retry(&cluster, "eu", "agent list").contains("g1")
+        move_global_agent(&cluster, &mut global_client, "us");
+        !retry_in_region(&cluster, "eu", "agent list").contains("g1")
     });
 
+    // The regional agent survives the loss of two gateways, and so of the global quorum.
     cluster.kill(&[2, 3]);
     wait_until("the last gateway has lost its lease", || !cluster.has_applied(1, 0));
-    regional.increment();
-    retry(&cluster, "eu", "agent run queue");
+    regional_client.increment();
+    retry_in_region(&cluster, "eu", "agent run queue");
     assert_eq!(run_in_region(&cluster, "eu", "agent call queue +job --timeout 60s").map(drop), Ok(()));
 
+    // With the quorum restored, the global agent can be upgraded and deleted.
     cluster.start(3);
-    global.increment();
-    let read = || retry(&cluster, "eu", "agent call g1 --read");
-    let before: u64 = read().trim().parse().unwrap();
+    global_client.increment();
+    let read_count = || retry_in_region(&cluster, "eu", "agent call g1 --read");
+    let count_before_upgrade: u64 = read_count().trim().parse().unwrap();
     super::federation::write_doubling_counter(&cluster);
-    retry(&cluster, "eu", "agent upgrade g1 doubling.wat");
+    retry_in_region(&cluster, "eu", "agent upgrade g1 doubling.wat");
     run_in_region(&cluster, "eu", "agent call g1 --number 1 --timeout 60s").unwrap();
-    assert_eq!(read().trim(), (before + 2).to_string());
+    assert_eq!(read_count().trim(), (count_before_upgrade + 2).to_string());
     let _ = run_in_region(&cluster, "eu", "agent delete g1 --timeout 60s");
-    wait_until("the global agent is gone", || !retry(&cluster, "eu", "agent list --global").contains("g1"));
+    wait_until("the global agent is gone", || !retry_in_region(&cluster, "eu", "agent list --global").contains("g1"));
 }

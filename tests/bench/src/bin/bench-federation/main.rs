@@ -11,13 +11,13 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use clap::{Parser, ValueEnum, value_parser};
-use quorumscope_tests::cluster::{Cluster, ClusterPlan, number};
-use quorumscope_tests::federation::{self, AgentClient, send_request, status};
+use quorumscope_tests::cluster::{Cluster, ClusterPlan, node_number};
+use quorumscope_tests::federation::{self, AgentClient, federation_status, send_request};
 use quorumscope_tests::{TIMEOUT, eventually, percentile};
 use serde_json::json;
 
 /// The number of agents per spawn request. One log entry can place up to 1,024.
-const BATCH: usize = 1_000;
+const AGENTS_PER_REQUEST: usize = 1_000;
 
 /// The number of clients that spawn agents concurrently.
 const SPAWNERS: usize = 2;
@@ -66,10 +66,10 @@ struct Options {
 }
 
 impl Options {
-    fn launch(&self) -> Cluster {
-        let shape = format!("--latency {} --cpu-milli 1000000 --memory-mib 1000000", self.latency);
+    fn launch_federation(&self) -> Cluster {
+        let generate_options = format!("--latency {} --cpu-milli 1000000 --memory-mib 1000000", self.latency);
         let parent = std::path::absolute(&self.dir).expect("the directory has an absolute path");
-        Cluster::launch(ClusterPlan { parent, ..federation::plan(&self.binary, 5, &shape) })
+        Cluster::launch(ClusterPlan { parent, ..federation::plan(&self.binary, 5, &generate_options) })
     }
 }
 
@@ -84,47 +84,49 @@ fn main() {
         match measure {
             Measure::Recovery => recovery::measure(&options),
             Measure::Migration => migration::measure(&options),
-            Measure::Placements => placements(&options),
+            Measure::Placements => measure_placements(&options),
             Measure::Region => region::measure(&options),
         }
     }
 }
 
 /// Prints a row: the label, the number of samples, their median, their 99th percentile and their maximum.
-fn row(label: &str, mut samples: Vec<Duration>) {
+fn print_latency_row(label: &str, mut samples: Vec<Duration>) {
     samples.sort_unstable();
     let cell = |percent| percentile(&samples, percent).map_or("-".into(), |time| format!("{} ms", time.as_millis()));
     println!("| {label} | {} | {} | {} | {} |", samples.len(), cell(50), cell(99), cell(100));
 }
 
 /// A placement counts when the leader has applied its entry. The hosts start the agents meanwhile, on the same cores.
-fn placements(options: &Options) {
+fn measure_placements(options: &Options) {
     println!("\n| agents | all placed after | placements a second | the last of each host answers after |");
     println!("| ---: | ---: | ---: | ---: |");
     for _ in 0..3 {
-        let cluster = options.launch();
+        let cluster = options.launch_federation();
         let batches = usize::from(options.thousands);
-        let leader = eventually("a node leads", || number(&status(&cluster)["leaders"]["cluster"]));
-        let spawn = |first| {
+        let leader = eventually("a node leads", || node_number(&federation_status(&cluster)["leaders"]["cluster"]));
+        let spawn_batches = |first_batch| {
             let mut connection = cluster.connect(leader, TIMEOUT);
-            for batch in (first..batches).step_by(SPAWNERS) {
-                let agents = json!({ "name": format!("b{batch}"), "program": "counter", "count": BATCH });
+            for batch in (first_batch..batches).step_by(SPAWNERS) {
+                let agents = json!({ "name": format!("b{batch}"), "program": "counter", "count": AGENTS_PER_REQUEST });
                 let reply = connection.request("POST /federation/agents", &agents.to_string());
                 if !reply.is_ok_and(|reply| reply.status == 200) {
                     send_request(&cluster, "POST /federation/agents", &agents);
                 }
             }
         };
+
+        // Spawn all agents, and wait until none is pending.
         let start = Instant::now();
         thread::scope(|scope| {
-            for first in 0..SPAWNERS {
-                scope.spawn(move || spawn(first));
+            for first_batch in 0..SPAWNERS {
+                scope.spawn(move || spawn_batches(first_batch));
             }
         });
         let mut connection = cluster.connect(leader, TIMEOUT);
         eventually("all agents are placed", || {
             let status = connection.request("GET /federation/status", "").ok()?.json();
-            (status["agents"] == batches * BATCH && status["pending"] == 0).then_some(())
+            (status["agents"] == batches * AGENTS_PER_REQUEST && status["pending"] == 0).then_some(())
         });
         let placed_seconds = start.elapsed().as_secs_f64();
 
@@ -132,8 +134,8 @@ fn placements(options: &Options) {
         let list = send_request(&cluster, "GET /federation/agents", &json!(null));
         let agents = list["agents"].as_array().expect("the response has a list");
         for node in cluster.nodes() {
-            let last = agents.iter().rfind(|agent| number(&agent["host"]) == Some(node));
-            if let Some(name) = last.and_then(|agent| agent["name"].as_str()) {
+            let last_agent = agents.iter().rfind(|agent| node_number(&agent["host"]) == Some(node));
+            if let Some(name) = last_agent.and_then(|agent| agent["name"].as_str()) {
                 AgentClient::new(&cluster, name, "last", 0).increment();
             }
         }

@@ -8,17 +8,17 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use quorumscope_tests::cluster::{Cluster, number};
-use quorumscope_tests::federation::{AgentClient, agent, send_request};
+use quorumscope_tests::cluster::{Cluster, node_number};
+use quorumscope_tests::federation::{AgentClient, agent_status, send_request};
 use quorumscope_tests::{eventually, wait_until};
 use serde_json::{Value, json};
 
-use crate::{Options, row};
+use crate::{Options, print_latency_row};
 
 const JOB_BYTES: usize = 62_500;
 
 /// The interval between one client's requests.
-const PERIOD: Duration = Duration::from_millis(250);
+const REQUEST_INTERVAL: Duration = Duration::from_millis(250);
 
 /// The number of writing and reading clients, which gives 20 writes and 200 reads per second.
 const CLIENTS: [(&str, u32); 2] = [("writes", 5), ("reads", 50)];
@@ -27,7 +27,7 @@ const CLIENTS: [(&str, u32); 2] = [("writes", 5), ("reads", 50)];
 const BASELINE_TIME: Duration = Duration::from_secs(3);
 
 pub fn measure(options: &Options) {
-    let cluster = options.launch();
+    let cluster = options.launch_federation();
     let jobs = usize::from(options.state_mb) * 1_000_000 / JOB_BYTES;
     send_request(
         &cluster,
@@ -40,16 +40,17 @@ pub fn measure(options: &Options) {
         filler.call(json!({ "text": format!("+{}", job(number)) }));
     }
 
+    // Each client returns the interval from each request's scheduled time to its response.
     let start = Instant::now();
     let is_done = AtomicBool::new(false);
-    let client = |kind: &str, index: u32, count: u32| {
+    let run_client = |kind: &str, index: u32, count: u32| {
         let mut caller = AgentClient::new(&cluster, "large", &format!("{kind}-{index}"), index as usize);
         let mut requests = Vec::new();
         for turn in 0_u32.. {
             if is_done.load(Relaxed) {
                 break;
             }
-            let due = start + PERIOD * turn + PERIOD * index / count;
+            let due = start + REQUEST_INTERVAL * turn + REQUEST_INTERVAL * index / count;
             thread::sleep(due.saturating_duration_since(Instant::now()));
             if kind == "writes" {
                 caller.call(json!({ "text": "+small" }));
@@ -60,17 +61,19 @@ pub fn measure(options: &Options) {
         }
         requests
     };
-    let (moves, requests) = thread::scope(|scope| {
-        let client = &client;
+
+    // Measure the baseline, and then migrate while the clients continue.
+    let (migrations, requests) = thread::scope(|scope| {
+        let run_client = &run_client;
         let clients = CLIENTS.map(|(kind, count)| {
-            Vec::from_iter((0..count).map(|index| scope.spawn(move || client(kind, index, count))))
+            Vec::from_iter((0..count).map(|index| scope.spawn(move || run_client(kind, index, count))))
         });
         thread::sleep(BASELINE_TIME);
-        let moves = scope.spawn(|| (0..options.moves).map(|_| move_once(&cluster)).collect::<Vec<_>>()).join();
+        let migrations = scope.spawn(|| (0..options.moves).map(|_| migrate_once(&cluster)).collect::<Vec<_>>()).join();
         is_done.store(true, Relaxed);
         let join = |client: thread::ScopedJoinHandle<'_, Vec<_>>| client.join().expect("each request gets a response");
         (
-            moves.expect("each migration ends"),
+            migrations.expect("each migration ends"),
             clients.map(|threads| threads.into_iter().flat_map(join).collect::<Vec<_>>()),
         )
     });
@@ -81,27 +84,30 @@ pub fn measure(options: &Options) {
         "\n| an agent of {} MB | count | p50 | p99 | max |\n| --- | ---: | ---: | ---: | ---: |",
         options.state_mb
     );
-    let length = |time: &Range<Instant>| time.end - time.start;
+    let duration_of = |time: &Range<Instant>| time.end - time.start;
     for ((kind, _), requests) in CLIENTS.iter().zip(&requests) {
-        let overlaps = |request: &&Range<Instant>| {
-            moves.iter().any(|interval| request.start < interval.end && interval.start < request.end)
+        let overlaps_migration = |request: &&Range<Instant>| {
+            migrations.iter().any(|interval| request.start < interval.end && interval.start < request.end)
         };
-        row(
+        print_latency_row(
             &format!("{kind} at rest"),
-            requests.iter().filter(|interval| interval.end < start + BASELINE_TIME).map(length).collect(),
+            requests.iter().filter(|interval| interval.end < start + BASELINE_TIME).map(duration_of).collect(),
         );
-        row(&format!("{kind} during moves"), requests.iter().filter(overlaps).map(length).collect());
+        print_latency_row(
+            &format!("{kind} during moves"),
+            requests.iter().filter(overlaps_migration).map(duration_of).collect(),
+        );
     }
-    row("whole moves", moves.iter().map(length).collect());
+    print_latency_row("whole moves", migrations.iter().map(duration_of).collect());
 }
 
 /// Migrates the agent to the next node, in another zone. The migration ends with the target's first response.
-fn move_once(cluster: &Cluster) -> Range<Instant> {
-    let target = eventually("the agent has a host", || number(&agent(cluster, "large")["host"])) % 5 + 1;
+fn migrate_once(cluster: &Cluster) -> Range<Instant> {
+    let target = eventually("the agent has a host", || node_number(&agent_status(cluster, "large")["host"])) % 5 + 1;
     let start = Instant::now();
     let mut reader = AgentClient::new(cluster, "large", "mover", 0);
     send_request(cluster, "POST /federation/agents/large/migrate", &json!({ "to": format!("n{target}") }));
-    let is_from_target = |response: Value| number(&response["host"]) == Some(target);
+    let is_from_target = |response: Value| node_number(&response["host"]) == Some(target);
     wait_until("the target answers", || is_from_target(reader.read()));
     start..Instant::now()
 }

@@ -9,40 +9,41 @@ use std::sync::{Barrier, OnceLock};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use quorumscope_tests::cluster::{Cluster, number};
+use quorumscope_tests::cluster::{Cluster, node_number};
 use quorumscope_tests::eventually;
-use quorumscope_tests::federation::{AgentClient, send_request, status};
+use quorumscope_tests::federation::{AgentClient, federation_status, send_request};
 use serde_json::{Value, json};
 
-use crate::{Options, row};
+use crate::{Options, print_latency_row};
 
 /// A client's pause between two increments.
-const PAUSE: Duration = Duration::from_millis(100);
+const THINK_TIME: Duration = Duration::from_millis(100);
 
 /// Returns a node's zone. Nodes are assigned to the three zones round-robin.
-fn zone(node: u16) -> usize {
+fn zone_of(node: u16) -> usize {
     usize::from(node - 1) % 3
 }
 
 /// Returns the zones of the cluster group's leader and the data group's leader.
 fn leader_zones(cluster: &Cluster) -> [usize; 2] {
     eventually("both groups have a leader", || {
-        let leaders = &status(cluster)["leaders"];
-        Some([zone(number(&leaders["cluster"])?), zone(number(&leaders["data"])?)])
+        let leaders = &federation_status(cluster)["leaders"];
+        Some([zone_of(node_number(&leaders["cluster"])?), zone_of(node_number(&leaders["data"])?)])
     })
 }
 
 pub fn measure(options: &Options) {
-    let mut cluster = options.launch();
+    let mut cluster = options.launch_federation();
     let mut rows = BTreeMap::<_, (u32, Vec<_>)>::new();
     let mut increments = 0;
     for round in 0..usize::from(options.kills) {
         let leaders = leader_zones(&cluster);
-        let victim = match leaders.get(round % 3) {
+        let victim_zone = match leaders.get(round % 3) {
             Some(leader_zone) => *leader_zone,
             None => (0..3).find(|zone| !leaders.contains(zone)).unwrap_or(0),
         };
-        let (label, times, acknowledged) = kill(&mut cluster, options, round, victim);
+        let ZoneFailure { label, recovery_times: times, increments: acknowledged } =
+            kill_zone(&mut cluster, options, round, victim_zone);
         eprintln!("round {round}: the zone led {label}; {:?} at most", times.iter().max().copied().unwrap_or_default());
         increments += acknowledged;
         let (kills, samples) = rows.entry(label).or_default();
@@ -53,27 +54,38 @@ pub fn measure(options: &Options) {
         "\n| the killed zone led | kills | agents | p50 | p99 | max |\n| --- | ---: | ---: | ---: | ---: | ---: |"
     );
     for (label, (kills, times)) in &rows {
-        row(&format!("{label} | {kills}"), times.clone());
+        print_latency_row(&format!("{label} | {kills}"), times.clone());
     }
-    row(&format!("all | {}", options.kills), rows.into_values().flat_map(|(_, times)| times).collect());
+    print_latency_row(&format!("all | {}", options.kills), rows.into_values().flat_map(|(_, times)| times).collect());
     println!("\nNone of {increments} acknowledged increments was lost or doubled.");
 }
 
-/// Kills zone `victim`. Returns the groups it led, its agents' recovery times, and the number of checked increments.
-fn kill(cluster: &mut Cluster, options: &Options, round: usize, victim: usize) -> (&'static str, Vec<Duration>, u64) {
-    let victim_nodes: Vec<_> = cluster.nodes().into_iter().filter(|node| zone(*node) == victim).collect();
-    let spawn = |index: u16| {
+/// The result of killing one zone.
+struct ZoneFailure {
+    /// Describes the groups whose leader was in the zone.
+    label: &'static str,
+    recovery_times: Vec<Duration>,
+    /// The number of increments whose counts were checked.
+    increments: u64,
+}
+
+/// Kills zone `victim_zone`. Its nodes are running again when this function returns.
+fn kill_zone(cluster: &mut Cluster, options: &Options, round: usize, victim_zone: usize) -> ZoneFailure {
+    let victim_nodes: Vec<_> = cluster.nodes().into_iter().filter(|node| zone_of(*node) == victim_zone).collect();
+    let agent_spec = |index: u16| {
         let name = format!("r{round}-{index}");
-        let zone = ["a", "b", "c"][victim];
+        let zone = ["a", "b", "c"][victim_zone];
         json!({ "name": name, "program": "counter", "zone": zone, "replicas": 1 + index % 2 })
     };
-    let specs: Vec<_> = (0..options.agents).map(spawn).collect();
+    let specs: Vec<_> = (0..options.agents).map(agent_spec).collect();
     let name = |spec: &Value| spec["name"].as_str().unwrap_or_default().to_owned();
     let all_serving = Barrier::new(specs.len() + 1);
     let killed_at = OnceLock::<Instant>::new();
-    let client = |mut caller: AgentClient| {
+
+    // A client returns its agent's recovery time, if the agent was in the zone, and its final count.
+    let run_client = |mut caller: AgentClient| {
         let is_from_victim =
-            |response: &Value| number(&response["host"]).is_some_and(|host| victim_nodes.contains(&host));
+            |response: &Value| node_number(&response["host"]).is_some_and(|host| victim_nodes.contains(&host));
         let mut previous_response = caller.increment();
         all_serving.wait();
         loop {
@@ -85,9 +97,10 @@ fn kill(cluster: &mut Cluster, options: &Options, round: usize, victim: usize) -
                 return (time, caller.increment()["number"].as_u64().unwrap_or_default());
             }
             previous_response = response;
-            thread::sleep(PAUSE);
+            thread::sleep(THINK_TIME);
         }
     };
+
     thread::scope(|scope| {
         let cluster = &*cluster;
         for spec in &specs {
@@ -96,11 +109,11 @@ fn kill(cluster: &mut Cluster, options: &Options, round: usize, victim: usize) -
     });
     let (label, results): (_, Vec<_>) = thread::scope(|scope| {
         let callers = specs.iter().enumerate().map(|(index, spec)| AgentClient::new(cluster, &name(spec), "s", index));
-        let clients: Vec<_> = callers.map(|caller| scope.spawn(|| client(caller))).collect();
+        let clients: Vec<_> = callers.map(|caller| scope.spawn(|| run_client(caller))).collect();
         all_serving.wait();
         // Vary the kill time within the probe interval.
         thread::sleep(Duration::from_millis(500 + round as u64 * 67 % 250));
-        let label = match leader_zones(cluster).map(|zone| zone == victim) {
+        let label = match leader_zones(cluster).map(|zone| zone == victim_zone) {
             [true, true] => "both groups",
             [true, false] => "the cluster group",
             [false, true] => "the data group",
@@ -110,6 +123,7 @@ fn kill(cluster: &mut Cluster, options: &Options, round: usize, victim: usize) -
         cluster.kill(&victim_nodes);
         (label, clients.into_iter().map(|client| client.join().expect("each count is correct")).collect())
     });
+
     for node in &victim_nodes {
         cluster.start(*node);
     }
@@ -118,5 +132,5 @@ fn kill(cluster: &mut Cluster, options: &Options, round: usize, victim: usize) -
     }
     let recovery_times = results.iter().filter_map(|(time, _)| *time).collect();
     let increments = results.iter().map(|(_, count)| count).sum();
-    (label, recovery_times, increments)
+    ZoneFailure { label, recovery_times, increments }
 }

@@ -6,42 +6,44 @@
 use std::thread;
 use std::time::{Duration, Instant};
 
-use quorumscope_tests::cluster::{Cluster, ClusterPlan, number};
-use quorumscope_tests::federation::{self, AgentClient, REGIONS, processes, region_of, send_request};
+use quorumscope_tests::cluster::{Cluster, ClusterPlan, node_number};
+use quorumscope_tests::federation::{self, AgentClient, REGIONS, nodes_in_region, region_of, send_request};
 use serde_json::json;
 
-use crate::{Options, row};
+use crate::{Options, print_latency_row};
 
 pub fn measure(options: &Options) {
-    let shape = format!("--latency {} --cpu-milli 1000000 --memory-mib 1000000", options.region_latency);
+    let generate_options = format!("--latency {} --cpu-milli 1000000 --memory-mib 1000000", options.region_latency);
     let parent = std::path::absolute(&options.dir).expect("the directory has an absolute path");
-    let mut cluster = Cluster::launch(ClusterPlan { parent, ..federation::regions(&options.binary, &shape) });
-    let mut times = Vec::new();
+    let mut cluster =
+        Cluster::launch(ClusterPlan { parent, ..federation::multi_region_plan(&options.binary, &generate_options) });
+    let mut recovery_times = Vec::new();
     for (round, region) in (0..options.kills).zip(REGIONS.into_iter().cycle()) {
         let name = format!("r{round}");
         let agents = json!({ "name": name, "program": "counter", "zone": region, "count": options.agents });
         send_request(&cluster, "POST /federation/agents?global=true", &agents);
         let mut callers = Vec::new();
         for index in 1..=options.agents {
-            let mut caller = AgentClient::through(&cluster, &[1, 2, 3], &format!("{name}-{index}"), "s");
-            let host = number(&caller.increment()["host"]);
+            let mut caller = AgentClient::with_nodes(&cluster, &[1, 2, 3], &format!("{name}-{index}"), "s");
+            let host = node_number(&caller.increment()["host"]);
             if host.map(region_of) == Some(region) {
                 callers.push(caller);
             }
         }
-        let victim_nodes = processes(&cluster, region);
+        let victim_nodes = nodes_in_region(&cluster, region);
 
         // Vary the kill time within the probe interval.
         thread::sleep(Duration::from_millis(u64::from(round) * 67 % 250));
         let killed_at = Instant::now();
         cluster.kill(&victim_nodes);
-        let recover = move |mut caller: AgentClient| {
+        let time_recovery = move |mut caller: AgentClient| {
             caller.increment();
             killed_at.elapsed()
         };
-        let clients: Vec<_> = callers.into_iter().map(|caller| thread::spawn(move || recover(caller))).collect();
-        times.extend(clients.into_iter().map(|client| client.join().expect("each count is correct")));
+        let clients: Vec<_> = callers.into_iter().map(|caller| thread::spawn(move || time_recovery(caller))).collect();
+        recovery_times.extend(clients.into_iter().map(|client| client.join().expect("each count is correct")));
         eprintln!("round {round}: {region} was killed; all serve after {:?}", killed_at.elapsed());
+
         for node in &victim_nodes {
             cluster.start(*node);
         }
@@ -51,5 +53,5 @@ pub fn measure(options: &Options) {
     }
     println!("\nThree regions, {} apart, each with a gateway and one node.", options.region_latency);
     println!("\n| killed regions | agents | p50 | p99 | max |\n| ---: | ---: | ---: | ---: | ---: |");
-    row(&options.kills.to_string(), times);
+    print_latency_row(&options.kills.to_string(), recovery_times);
 }

@@ -15,7 +15,7 @@ use base64::prelude::{BASE64_STANDARD, Engine as _};
 use bytes::Bytes;
 use quorumscope_tests::TIMEOUT;
 use quorumscope_tests::cluster::Cluster;
-use quorumscope_tests::http::{message, parse};
+use quorumscope_tests::http::{format_request, parse_response};
 use sha2::{Digest as _, Sha256};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
@@ -25,13 +25,13 @@ use tokio::task::LocalSet;
 /// The default size of each value.
 pub const VALUE_BYTES: usize = 256;
 /// The first key. Its nine bytes need no padding in base64.
-const KEY: &str = "key000000";
+const FIRST_KEY: &str = "key000000";
 /// A prime above the number of keys. Its multiples visit every key once, in a scattered order.
 pub const STRIDE: u64 = 2_654_435_761;
 /// A client waits this long after a failure.
 const BACK_OFF: Duration = Duration::from_millis(20);
 /// A client gives up after this many consecutive failures.
-const FAILURES_MAX: u32 = 100;
+const MAX_FAILURES: u32 = 100;
 /// The HTTP/2 receive window, large enough never to throttle the server.
 const WINDOW_BYTES: u32 = 16 << 20;
 
@@ -64,7 +64,7 @@ pub struct Target {
 impl Target {
     /// The current leader of a cluster without shards.
     pub fn leader_of(cluster: &Cluster) -> Self {
-        let port = cluster.sandbox.port + cluster.leader();
+        let port = cluster.sandbox.port + cluster.await_leader();
         Self { port, api: Api::Rest(cluster.token.clone()), ranges: Vec::new() }
     }
 }
@@ -87,7 +87,7 @@ impl Limit {
 
 /// The results of a run.
 #[derive(Default)]
-pub struct Outcome {
+pub struct LoadResult {
     /// The latency of each success, sorted.
     pub latencies_us: Vec<u32>,
     pub failed: u64,
@@ -95,7 +95,7 @@ pub struct Outcome {
 }
 
 /// Connected clients.
-pub struct Load {
+pub struct LoadGenerator {
     clients: Vec<Client>,
     /// The numbers of the keys that the clients use.
     keys: Range<u64>,
@@ -105,7 +105,7 @@ pub struct Load {
 }
 
 struct Client {
-    link: Link,
+    transport: Transport,
     request: Vec<u8>,
     key_offset: usize,
     key_in_base64: bool,
@@ -115,29 +115,36 @@ struct Client {
     own_keys: Rc<[u64]>,
 }
 
-enum Link {
+enum Transport {
     Http { stream: TcpStream, received: Vec<u8>, body: Vec<u8> },
     Grpc { sender: h2::client::SendRequest<Bytes>, uri: http::Uri },
 }
 
-impl Load {
+impl LoadGenerator {
     /// Connects `count` clients that use the first `keys` keys.
     pub fn connect(target: &Target, operation: Operation, count: usize, keys: u64) -> Self {
         Self::with_values(target, operation, count, 0..keys, VALUE_BYTES)
     }
 
-    /// Like `connect`, with a range of keys, and values of 128 to 16,383 `bytes`.
-    pub fn with_values(target: &Target, operation: Operation, count: usize, keys: Range<u64>, bytes: usize) -> Self {
+    /// Like `connect`, with a range of keys, and `value_bytes` from 128 to 16,383.
+    pub fn with_values(
+        target: &Target,
+        operation: Operation,
+        count: usize,
+        keys: Range<u64>,
+        value_bytes: usize,
+    ) -> Self {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime starts");
-        let request = request(target, operation, bytes);
+        let request = build_request(target, operation, value_bytes);
         let key_in_base64 = matches!(target.api, Api::Gateway);
-        let key = if key_in_base64 { BASE64_STANDARD.encode(KEY) } else { KEY.into() };
+        let key = if key_in_base64 { BASE64_STANDARD.encode(FIRST_KEY) } else { FIRST_KEY.into() };
         let key_offset =
             request.windows(key.len()).position(|part| part == key.as_bytes()).expect("the key is present");
-        let response_bytes = if operation == Operation::Read { bytes } else { 1 };
-        let leaders = leaders(target, keys.end);
-        let client = |(link, (_, own_keys)): (Link, (u16, Rc<[u64]>))| Client {
-            link,
+        let response_bytes = if operation == Operation::Read { value_bytes } else { 1 };
+
+        let leaders = keys_by_leader(target, keys.end);
+        let new_client = |(transport, (_, own_keys)): (Transport, (u16, Rc<[u64]>))| Client {
+            transport,
             request: request.clone(),
             key_offset,
             key_in_base64,
@@ -145,50 +152,53 @@ impl Load {
             own_keys,
         };
         let ports: Vec<_> = leaders.iter().map(|(port, _)| *port).collect();
-        let links = runtime.block_on(links(target, &ports, operation, count));
-        let clients = links.into_iter().zip(leaders.into_iter().cycle()).map(client).collect();
+        let transports = runtime.block_on(connect_transports(target, &ports, operation, count));
+        let clients = transports.into_iter().zip(leaders.into_iter().cycle()).map(new_client).collect();
         Self { clients, keys, issued: 0, runtime }
     }
 
     /// Runs all clients up to `limit` and waits for the outstanding responses.
-    pub fn run(&mut self, limit: Limit) -> Outcome {
+    pub fn run(&mut self, limit: Limit) -> LoadResult {
         let start = Instant::now();
-        let first = self.issued;
+        let issued_before = self.issued;
         let first_key = self.keys.start;
-        let keys = self.keys.end - self.keys.start;
-        let issued = Rc::new(Cell::new(first));
-        let outcome = Rc::new(RefCell::new(Outcome::default()));
+        let key_count = self.keys.end - self.keys.start;
+        let issued = Rc::new(Cell::new(issued_before));
+        let load_result = Rc::new(RefCell::new(LoadResult::default()));
+
         let tasks = LocalSet::new();
-        let spawn = |mut client: Client| {
+        let spawn_client = |mut client: Client| {
             let issued = Rc::clone(&issued);
-            let outcome = Rc::clone(&outcome);
+            let load_result = Rc::clone(&load_result);
             tasks.spawn_local(async move {
-                while !limit.is_reached(start, issued.get() - first) {
+                while !limit.is_reached(start, issued.get() - issued_before) {
                     let number = issued.get();
                     issued.set(number + 1);
-                    client.set_key(first_key + number % keys * STRIDE % keys);
-                    if !client.retry(&outcome).await {
+                    client.set_key(first_key + number % key_count * STRIDE % key_count);
+                    if !client.send_with_retries(&load_result).await {
                         break;
                     }
                 }
                 client
             })
         };
-        let running: Vec<_> = self.clients.drain(..).map(spawn).collect();
+        let client_tasks: Vec<_> = self.clients.drain(..).map(spawn_client).collect();
+
         let timeout = match limit {
             Limit::Time(length) => length + TIMEOUT,
             Limit::Successes(count) => Duration::from_millis(count) + TIMEOUT,
         };
         tasks.block_on(&self.runtime, async {
-            for task in running {
+            for task in client_tasks {
                 let result = tokio::time::timeout_at((start + timeout).into(), task).await;
                 self.clients.push(result.expect("the server responds").expect("the client does not panic"));
             }
         });
+
         self.issued = issued.get();
-        let mut outcome = Outcome { seconds: start.elapsed().as_secs_f64(), ..outcome.take() };
-        outcome.latencies_us.sort_unstable();
-        outcome
+        let mut load_result = LoadResult { seconds: start.elapsed().as_secs_f64(), ..load_result.take() };
+        load_result.latencies_us.sort_unstable();
+        load_result
     }
 }
 
@@ -197,8 +207,8 @@ impl Client {
         if !self.own_keys.is_empty() {
             number = self.own_keys[number as usize % self.own_keys.len()];
         }
-        let mut key = [0; KEY.len()];
-        key.copy_from_slice(KEY.as_bytes());
+        let mut key = [0; FIRST_KEY.len()];
+        key.copy_from_slice(FIRST_KEY.as_bytes());
         for digit in key[3..].iter_mut().rev() {
             *digit = b'0' + (number % 10) as u8;
             number /= 10;
@@ -211,15 +221,15 @@ impl Client {
         }
     }
 
-    /// Retries the request up to `FAILURES_MAX` times. The recorded latency includes failed attempts.
-    async fn retry(&mut self, outcome: &RefCell<Outcome>) -> bool {
+    /// Retries the request up to `MAX_FAILURES` times. The recorded latency includes failed attempts.
+    async fn send_with_retries(&mut self, load_result: &RefCell<LoadResult>) -> bool {
         let start = Instant::now();
-        for _ in 0..FAILURES_MAX {
+        for _ in 0..MAX_FAILURES {
             if self.send().await >= Some(self.response_bytes) {
-                outcome.borrow_mut().latencies_us.push(start.elapsed().as_micros() as u32);
+                load_result.borrow_mut().latencies_us.push(start.elapsed().as_micros() as u32);
                 return true;
             }
-            outcome.borrow_mut().failed += 1;
+            load_result.borrow_mut().failed += 1;
             tokio::time::sleep(BACK_OFF).await;
         }
         false
@@ -227,20 +237,20 @@ impl Client {
 
     /// Sends one request. Returns the response size on success.
     async fn send(&mut self) -> Option<usize> {
-        match &mut self.link {
-            Link::Http { stream, received, body } => {
+        match &mut self.transport {
+            Transport::Http { stream, received, body } => {
                 stream.write_all(&self.request).await.ok()?;
                 received.clear();
                 loop {
                     if stream.read_buf(received).await.ok()? == 0 {
                         return None;
                     }
-                    if let Some(status) = parse(received, body) {
+                    if let Some(status) = parse_response(received, body) {
                         return (status == 200).then_some(body.len());
                     }
                 }
             }
-            Link::Grpc { sender, uri } => {
+            Transport::Grpc { sender, uri } => {
                 std::future::poll_fn(|context| sender.poll_ready(context)).await.ok()?;
                 let head = http::Request::post(uri.clone())
                     .header(http::header::CONTENT_TYPE, http::HeaderValue::from_static("application/grpc"))
@@ -262,7 +272,7 @@ impl Client {
 }
 
 /// Returns each leader's port and the key numbers that it serves.
-fn leaders(target: &Target, keys: u64) -> Vec<(u16, Rc<[u64]>)> {
+fn keys_by_leader(target: &Target, keys: u64) -> Vec<(u16, Rc<[u64]>)> {
     if target.ranges.is_empty() {
         return vec![(target.port, Rc::default())];
     }
@@ -276,13 +286,13 @@ fn leaders(target: &Target, keys: u64) -> Vec<(u16, Rc<[u64]>)> {
     leaders.into_iter().map(|(port, numbers)| (port, numbers.into())).collect()
 }
 
-async fn links(target: &Target, ports: &[u16], operation: Operation, count: usize) -> Vec<Link> {
+async fn connect_transports(target: &Target, ports: &[u16], operation: Operation, count: usize) -> Vec<Transport> {
     let connect = async |port: u16| {
         let stream = TcpStream::connect((Ipv4Addr::LOCALHOST, port)).await.expect("the server listens");
         stream.set_nodelay(true).expect("a TCP socket has this option");
         stream
     };
-    let mut links = Vec::new();
+    let mut transports = Vec::new();
     if let Api::Grpc = target.api {
         let mut builder = h2::client::Builder::new();
         builder.initial_connection_window_size(WINDOW_BYTES);
@@ -291,38 +301,43 @@ async fn links(target: &Target, ports: &[u16], operation: Operation, count: usiz
         let method = if operation == Operation::Write { "Put" } else { "Range" };
         let uri = format!("http://127.0.0.1:{}/etcdserverpb.KV/{method}", target.port);
         let uri: http::Uri = uri.parse().expect("the URI is valid");
-        links.resize_with(count, || Link::Grpc { sender: sender.clone(), uri: uri.clone() });
+        transports.resize_with(count, || Transport::Grpc { sender: sender.clone(), uri: uri.clone() });
     }
-    while links.len() < count {
-        let stream = connect(ports[links.len() % ports.len()]).await;
-        links.push(Link::Http { stream, received: Vec::with_capacity(2048), body: Vec::new() });
+    while transports.len() < count {
+        let stream = connect(ports[transports.len() % ports.len()]).await;
+        transports.push(Transport::Http { stream, received: Vec::with_capacity(2048), body: Vec::new() });
     }
-    links
+    transports
 }
 
 /// The request for the first key.
-fn request(target: &Target, operation: Operation, value_bytes: usize) -> Vec<u8> {
+fn build_request(target: &Target, operation: Operation, value_bytes: usize) -> Vec<u8> {
     let value = "v".repeat(value_bytes);
     let is_write = operation == Operation::Write;
-    let text = |line: &str, headers: &str, body: &str| message(target.port, line, headers, body).into_bytes();
+    let http_request =
+        |line: &str, headers: &str, body: &str| format_request(target.port, line, headers, body).into_bytes();
     match &target.api {
         Api::Rest(token) => {
             let (method, body) = if is_write { ("PUT", value.as_str()) } else { ("GET", "") };
             let query = if is_write { "" } else { "?consistency=linearizable" };
-            text(&format!("{method} /kv/{KEY}{query}"), &format!("Authorization: Bearer {token}\r\n"), body)
+            http_request(
+                &format!("{method} /kv/{FIRST_KEY}{query}"),
+                &format!("Authorization: Bearer {token}\r\n"),
+                body,
+            )
         }
         Api::Gateway => {
-            let key = BASE64_STANDARD.encode(KEY);
+            let key = BASE64_STANDARD.encode(FIRST_KEY);
             let value = BASE64_STANDARD.encode(value);
             if is_write {
-                text("POST /v3/kv/put", "", &format!(r#"{{"key":"{key}","value":"{value}"}}"#))
+                http_request("POST /v3/kv/put", "", &format!(r#"{{"key":"{key}","value":"{value}"}}"#))
             } else {
-                text("POST /v3/kv/range", "", &format!(r#"{{"key":"{key}"}}"#))
+                http_request("POST /v3/kv/range", "", &format!(r#"{{"key":"{key}"}}"#))
             }
         }
         Api::Grpc => {
             // Protocol buffers: field 1 is the key. Field 2 is the value, with its length as a varint of two bytes.
-            let mut fields = [&[0x0a, KEY.len() as u8], KEY.as_bytes()].concat();
+            let mut fields = [&[0x0a, FIRST_KEY.len() as u8], FIRST_KEY.as_bytes()].concat();
             if is_write {
                 fields.extend([0x12, 0x80 | (value_bytes & 0x7f) as u8, (value_bytes >> 7) as u8]);
                 fields.extend(value.bytes());

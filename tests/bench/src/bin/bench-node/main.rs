@@ -21,14 +21,14 @@ use clap::{Parser, ValueEnum};
 use quorumscope_tests::cluster::{Cluster, ClusterPlan};
 use quorumscope_tests::process::Sandbox;
 
-use load::{Limit, Load, Operation, Target, VALUE_BYTES};
-use report::{Memory, Sample, Samples};
-use system::{Running, System};
+use load::{Limit, LoadGenerator, Operation, Target, VALUE_BYTES};
+use report::{MemoryUsage, Sample, Samples};
+use system::{RunningSystem, System};
 
 /// The number of clients that populate the keys and that write during the memory measurement.
 const BULK_CLIENTS: usize = 256;
 /// The number of writes between two memory samples.
-const MEMORY_STEP: u64 = 100_000;
+const WRITES_PER_MEMORY_SAMPLE: u64 = 100_000;
 /// The log of the restart measurement has 1 GiB in total.
 const RESTART_ENTRIES: usize = 16_384;
 const RESTART_ENTRY_BYTES: usize = 65_536;
@@ -125,7 +125,7 @@ fn default_dir() -> PathBuf {
 fn main() -> std::process::ExitCode {
     let options = Options::parse();
     match options.versions() {
-        Ok(versions) => report::heading(&versions, &options),
+        Ok(versions) => report::print_heading(&versions, &options),
         Err(error) => {
             eprintln!("error: {error}");
             return std::process::ExitCode::FAILURE;
@@ -136,24 +136,24 @@ fn main() -> std::process::ExitCode {
         let mut samples = Samples::new();
         let mut bare_rates = Vec::new();
         for round in 1..=options.rounds {
-            bare_rates.push(bare_syncs(&options.dir, Duration::from_secs(options.seconds)));
+            bare_rates.push(measure_bare_sync_rate(&options.dir, Duration::from_secs(options.seconds)));
             eprintln!("round {round}: append and fdatasync, {:.0} a second", bare_rates[bare_rates.len() - 1]);
             for system in &options.systems {
                 measure_system(*system, &options, &mut samples);
             }
         }
-        report::speed(&samples, bare_rates);
+        report::print_speed(&samples, bare_rates);
     }
     if options.measure.contains(&Measure::Memory) {
         let mut systems: Vec<_> = options.systems.iter().map(|system| system.fastest()).collect();
         systems.retain(|system| *system != System::Pbft);
         systems.sort_unstable();
         systems.dedup();
-        let rows: Vec<_> = systems.into_iter().map(|system| memory(system, &options)).collect();
-        report::memory(&rows, options.memory_writes);
+        let rows: Vec<_> = systems.into_iter().map(|system| measure_memory(system, &options)).collect();
+        report::print_memory(&rows, options.memory_writes);
     }
     if options.measure.contains(&Measure::Restart) {
-        report::restart(&restarts(&options), RESTART_ENTRIES, RESTART_ENTRY_BYTES);
+        report::print_restart(&measure_restarts(&options), RESTART_ENTRIES, RESTART_ENTRY_BYTES);
     }
     if options.measure.contains(&Measure::Snapshots) {
         snapshots::measure(&options);
@@ -180,9 +180,9 @@ fn main() -> std::process::ExitCode {
 }
 
 /// Fills the log of a single Raft node that makes no snapshots. Returns the seconds from each start until it is ready.
-fn restarts(options: &Options) -> Vec<f64> {
+fn measure_restarts(options: &Options) -> Vec<f64> {
     let plan = ClusterPlan { nodes: 1, ..options.plan(&options.binary, "raft") };
-    let mut cluster = Cluster::launch(plan.with("CONSENSUS_SNAPSHOT_BYTES", u32::MAX));
+    let mut cluster = Cluster::launch(plan.with_override("CONSENSUS_SNAPSHOT_BYTES", u32::MAX));
     let value = "v".repeat(RESTART_ENTRY_BYTES);
     let mut last_index = 0;
     for number in 0..RESTART_ENTRIES {
@@ -201,12 +201,12 @@ fn restarts(options: &Options) -> Vec<f64> {
 }
 
 /// Measures the disk's baseline with a loop of append and `fdatasync`. Returns syncs per second.
-fn bare_syncs(dir: &Path, length: Duration) -> f64 {
+fn measure_bare_sync_rate(dir: &Path, duration: Duration) -> f64 {
     let sandbox = Sandbox::new(dir);
     let mut file = File::create(sandbox.dir.join("bare")).expect("the directory is writable");
     let start = Instant::now();
     let mut count = 0_u32;
-    while start.elapsed() < length {
+    while start.elapsed() < duration {
         file.write_all(&[b'v'; VALUE_BYTES]).and_then(|()| file.sync_data()).expect("the write succeeds");
         count += 1;
     }
@@ -215,7 +215,7 @@ fn bare_syncs(dir: &Path, length: Duration) -> f64 {
 
 /// Measures one system on a new cluster.
 fn measure_system(system: System, options: &Options, samples: &mut Samples) {
-    let running = Running::start(system, options, false);
+    let running = RunningSystem::start(system, options, false);
     for (measure, operation) in [(Measure::Writes, Operation::Write), (Measure::Reads, Operation::Read)] {
         // PBFT orders a read like a write. The clients of a sharded cluster may leave keys unwritten.
         let only_writes = system == System::Pbft || system.shards().is_some();
@@ -226,33 +226,34 @@ fn measure_system(system: System, options: &Options, samples: &mut Samples) {
             write_all(&mut bulk_load(&running, system, options), options.keys);
         }
         for clients in &options.clients {
-            let mut load = Load::connect(&running.target(system), operation, usize::from(*clients), options.keys);
-            let length = Duration::from_secs(options.seconds);
-            load.run(Limit::Time(length / 5));
-            let before = running.counters();
-            let outcome = load.run(Limit::Time(length));
-            let sample = Sample::new(&outcome, &before, &running.counters());
+            let mut load =
+                LoadGenerator::connect(&running.target(system), operation, usize::from(*clients), options.keys);
+            let duration = Duration::from_secs(options.seconds);
+            load.run(Limit::Time(duration / 5));
+            let counters_before = running.counters();
+            let outcome = load.run(Limit::Time(duration));
+            let sample = Sample::new(&outcome, &counters_before, &running.counters());
             eprintln!("  {system} {operation:?} {clients}: {sample}");
             samples.entry((operation, *clients, system)).or_default().push(sample);
         }
     }
 }
 
-fn bulk_load(running: &Running, system: System, options: &Options) -> Load {
-    Load::connect(&running.target(system.fastest()), Operation::Write, BULK_CLIENTS, options.keys)
+fn bulk_load(running: &RunningSystem, system: System, options: &Options) -> LoadGenerator {
+    LoadGenerator::connect(&running.target(system.fastest()), Operation::Write, BULK_CLIENTS, options.keys)
 }
 
 /// Measures the writes per second of plain HTTP clients, after a warm-up.
 fn http_write_rate(cluster: &Cluster, clients: usize, options: &Options) -> f64 {
-    let length = Duration::from_secs(options.seconds);
-    let mut load = Load::connect(&Target::leader_of(cluster), Operation::Write, clients, options.keys);
-    load.run(Limit::Time(length / 5));
-    let outcome = load.run(Limit::Time(length));
+    let duration = Duration::from_secs(options.seconds);
+    let mut load = LoadGenerator::connect(&Target::leader_of(cluster), Operation::Write, clients, options.keys);
+    load.run(Limit::Time(duration / 5));
+    let outcome = load.run(Limit::Time(duration));
     outcome.latencies_us.len() as f64 / outcome.seconds
 }
 
 /// Makes `count` successful writes.
-fn write_all(load: &mut Load, count: u64) {
+fn write_all(load: &mut LoadGenerator, count: u64) {
     let outcome = load.run(Limit::Successes(count));
     assert!(
         outcome.latencies_us.len() as u64 == count,
@@ -261,23 +262,23 @@ fn write_all(load: &mut Load, count: u64) {
     );
 }
 
-fn memory(system: System, options: &Options) -> Memory {
-    let running = Running::start(system, options, true);
+fn measure_memory(system: System, options: &Options) -> MemoryUsage {
+    let running = RunningSystem::start(system, options, true);
     let start = Instant::now();
     let mut written = 0;
-    let mut peak = 0.0_f64;
-    let mut last = 0.0;
+    let mut peak_mib = 0.0_f64;
+    let mut last_mib = 0.0;
     while written < options.memory_writes {
         // Reconnect for each step, in case the leader has changed.
-        let step = Limit::Successes(MEMORY_STEP.min(options.memory_writes - written));
+        let step = Limit::Successes(WRITES_PER_MEMORY_SAMPLE.min(options.memory_writes - written));
         let successes = bulk_load(&running, system, options).run(step).latencies_us.len() as u64;
         assert!(successes > 0, "{system} accepts no writes after {written}");
         written += successes;
-        last = running.resident_mib();
-        peak = peak.max(last);
-        if written % (10 * MEMORY_STEP) < successes {
-            eprintln!("  {system}: {last:.0} MiB after {written} writes");
+        last_mib = running.resident_mib();
+        peak_mib = peak_mib.max(last_mib);
+        if written % (10 * WRITES_PER_MEMORY_SAMPLE) < successes {
+            eprintln!("  {system}: {last_mib:.0} MiB after {written} writes");
         }
     }
-    Memory { system, last, peak, seconds: start.elapsed().as_secs_f64() }
+    MemoryUsage { system, last_mib, peak_mib, seconds: start.elapsed().as_secs_f64() }
 }

@@ -17,12 +17,12 @@ use crate::{Options, http_write_rate, report};
 /// The one-way delay between nodes while `kv set` is measured. The client's own links have no delay.
 const LINK_LATENCY: Duration = Duration::from_millis(100);
 /// The pause before each `kv set`, in which the cluster finishes the previous one.
-const SETTLE: Duration = Duration::from_millis(500);
+const SETTLE_TIME: Duration = Duration::from_millis(500);
 const LARGE_VALUE_BYTES: usize = 500_000;
 
 /// Prints the wall time of `kv set`, from the start of the process to its exit.
 pub fn kv_set(options: &Options) {
-    table(&format!("Wall time of `kv set` with {LINK_LATENCY:?} between nodes."), "protocol | ms", options);
+    print_header(&format!("Wall time of `kv set` with {LINK_LATENCY:?} between nodes."), "protocol | ms", options);
     // The generated `client.toml` of a Byzantine cluster turns verification on.
     for (protocol, label) in [("raft", "raft"), ("pbft", "pbft, verified")] {
         let mut clusters = Vec::new();
@@ -32,10 +32,10 @@ pub fn kv_set(options: &Options) {
             cluster.set("key", "warm-up");
             clusters.push(cluster);
         }
-        row(label, &mut clusters, options, |cluster| {
-            std::thread::sleep(SETTLE);
+        sample_and_print_row(label, &mut clusters, options, |cluster| {
+            std::thread::sleep(SETTLE_TIME);
             let start = Instant::now();
-            cluster.run("kv set key value");
+            cluster.run_cli("kv set key value");
             start.elapsed().as_secs_f64() * 1e3
         });
     }
@@ -43,27 +43,31 @@ pub fn kv_set(options: &Options) {
 
 /// Prints the CPU time that the nodes spend on one linearizable read of a large value.
 pub fn large_read(options: &Options) {
-    table(&format!("CPU time of all PBFT nodes for one read of {LARGE_VALUE_BYTES} bytes."), "client | µs", options);
+    print_header(
+        &format!("CPU time of all PBFT nodes for one read of {LARGE_VALUE_BYTES} bytes."),
+        "client | µs",
+        options,
+    );
     let mut clusters = Vec::new();
     for binary in builds(options) {
         let cluster = Cluster::launch(options.plan(binary, "pbft"));
         cluster.set("large", &"v".repeat(LARGE_VALUE_BYTES));
         clusters.push(cluster);
     }
-    row("plain HTTP", &mut clusters, options, |cluster| {
-        let mut connection = cluster.connect(cluster.leader(), TIMEOUT);
+    sample_and_print_row("plain HTTP", &mut clusters, options, |cluster| {
+        let mut connection = cluster.connect(cluster.await_leader(), TIMEOUT);
         cpu_us_per_read(cluster, options, |_| connection.request("GET /kv/large", "").expect("the node responds").body)
     });
-    row("`kv get`, verified", &mut clusters, options, |cluster| {
-        cpu_us_per_read(cluster, options, |cluster| cluster.run("kv get large"))
+    sample_and_print_row("`kv get`, verified", &mut clusters, options, |cluster| {
+        cpu_us_per_read(cluster, options, |cluster| cluster.run_cli("kv get large"))
     });
 }
 
 /// Prints Raft's write throughput. Each sample has a new cluster, because writes grow the state.
 pub fn raft_writes(options: &Options) {
-    table("Write throughput of Raft.", "clients | a second", options);
+    print_header("Write throughput of Raft.", "clients | a second", options);
     for clients in &options.clients {
-        row(&clients.to_string(), &mut builds(options), options, |binary| {
+        sample_and_print_row(&clients.to_string(), &mut builds(options), options, |binary| {
             let cluster = Cluster::launch(options.plan(binary, "raft"));
             http_write_rate(&cluster, usize::from(*clients), options)
         });
@@ -97,13 +101,13 @@ fn cpu_seconds(cluster: &mut Cluster) -> f64 {
     times.sum::<Option<f64>>().expect("this measurement needs Linux")
 }
 
-fn table(title: &str, columns: &str, options: &Options) {
+fn print_header(title: &str, columns: &str, options: &Options) {
     let comparison = if options.baseline.is_some() { " | baseline | ratio | ratio of each round" } else { "" };
-    report::table(title, &format!("{columns}{comparison}"));
+    report::print_table_header(title, &format!("{columns}{comparison}"));
 }
 
 /// Samples each subject once per round, and prints the medians. `subjects` are in the order of [`builds`].
-fn row<T>(label: &str, subjects: &mut [T], options: &Options, mut sample: impl FnMut(&mut T) -> f64) {
+fn sample_and_print_row<T>(label: &str, subjects: &mut [T], options: &Options, mut sample: impl FnMut(&mut T) -> f64) {
     let mut samples = vec![Vec::new(); subjects.len()];
     let mut order = Vec::from_iter(0..subjects.len());
     for _ in 0..options.rounds {
@@ -112,13 +116,13 @@ fn row<T>(label: &str, subjects: &mut [T], options: &Options, mut sample: impl F
         }
         order.reverse();
     }
-    let result = median(&mut samples[0].clone());
+    let measured = median(&mut samples[0].clone());
     let Some(baseline_samples) = samples.get(1) else {
-        println!("| {label} | {result:.0} |");
+        println!("| {label} | {measured:.0} |");
         return;
     };
     let baseline = median(&mut baseline_samples.clone());
     let pairs = samples[0].iter().zip(baseline_samples);
     let ratios = Vec::from_iter(pairs.map(|(new, old)| format!("{:.2}", new / old)));
-    println!("| {label} | {result:.0} | {baseline:.0} | {:.2} | {} |", result / baseline, ratios.join(", "));
+    println!("| {label} | {measured:.0} | {baseline:.0} | {:.2} | {} |", measured / baseline, ratios.join(", "));
 }

@@ -10,7 +10,7 @@ use quorumscope_core::rng::Rng;
 use quorumscope_tests::cluster::Cluster;
 use quorumscope_tests::{TIMEOUT, eventually};
 
-use crate::load::{Limit, Load, Operation, Target};
+use crate::load::{Limit, LoadGenerator, Operation, Target};
 use crate::{Options, report};
 
 /// The state has 200 MB in total.
@@ -26,9 +26,9 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 pub fn measure(options: &Options) {
     let title = "Peak resident memory in MiB with 200 MB of state, and the longest write in ms.";
-    report::table(title, "protocol | makes | longest write | sends | installs | longest write");
+    report::print_table_header(title, "protocol | makes | longest write | sends | installs | longest write");
     for protocol in ["raft", "paxos"] {
-        let rounds: Vec<_> = (0..options.rounds).map(|_| round(protocol, options)).collect();
+        let rounds: Vec<_> = (0..options.rounds).map(|_| measure_round(protocol, options)).collect();
         let median = |column: usize| {
             let mut values: Vec<_> = rounds.iter().map(|round| round[column]).collect();
             values.sort_unstable();
@@ -39,30 +39,30 @@ pub fn measure(options: &Options) {
 }
 
 /// Runs one round on a new cluster and returns the table's columns.
-fn round(protocol: &str, options: &Options) -> [u64; 5] {
+fn measure_round(protocol: &str, options: &Options) -> [u64; 5] {
     let mut cluster = Cluster::launch(options.plan(&options.binary, protocol));
-    fill(&cluster);
-    snapshot(&cluster);
+    write_large_state(&cluster);
+    snapshot_all_nodes(&cluster);
 
     reset_peaks(&mut cluster);
-    let creation_stall_ms = under_load(&cluster, || snapshot(&cluster));
+    let creation_stall_ms = longest_write_ms_during(&cluster, || snapshot_all_nodes(&cluster));
     let creation_peak_mib =
         cluster.nodes().into_iter().map(|node| peak_mib(&mut cluster, node)).max().unwrap_or_default();
 
-    let follower = cluster.others(cluster.leader())[0];
+    let follower = cluster.other_voters(cluster.await_leader())[0];
     cluster.kill(&[follower]);
     // Write enough to push the follower behind the entries that the log retains before a snapshot.
     for _ in 0..4 {
-        under_load(&cluster, || ());
+        longest_write_ms_during(&cluster, || ());
     }
-    let missed_index = snapshot(&cluster);
+    let missed_index = snapshot_all_nodes(&cluster);
     reset_peaks(&mut cluster);
     cluster.start(follower);
     let catch_up =
         || eventually("the follower catches up", || cluster.has_applied(follower, missed_index).then_some(0));
-    let transfer_stall_ms = under_load(&cluster, catch_up);
+    let transfer_stall_ms = longest_write_ms_during(&cluster, catch_up);
     let sender_peak_mib =
-        cluster.others(follower).into_iter().map(|node| peak_mib(&mut cluster, node)).max().unwrap_or_default();
+        cluster.other_voters(follower).into_iter().map(|node| peak_mib(&mut cluster, node)).max().unwrap_or_default();
     let columns =
         [creation_peak_mib, creation_stall_ms, sender_peak_mib, peak_mib(&mut cluster, follower), transfer_stall_ms];
     eprintln!("  {protocol}: {columns:?}");
@@ -70,7 +70,7 @@ fn round(protocol: &str, options: &Options) -> [u64; 5] {
 }
 
 /// Writes the state. Its values are random letters.
-fn fill(cluster: &Cluster) {
+fn write_large_state(cluster: &Cluster) {
     let write = |writer: usize| {
         let mut rng = Rng::new(1, writer as u64);
         for number in (writer..STATE_KEYS).step_by(WRITERS) {
@@ -86,9 +86,9 @@ fn fill(cluster: &Cluster) {
 }
 
 /// Waits until each running node has a snapshot of a new write. Returns the index of that write.
-fn snapshot(cluster: &Cluster) -> u64 {
+fn snapshot_all_nodes(cluster: &Cluster) -> u64 {
     let index = cluster.set("mark", "");
-    for node in cluster.active() {
+    for node in cluster.active_nodes() {
         eventually("the node makes a snapshot", || {
             let covering_snapshot =
                 || cluster.status(node)?["snapshot_index"].as_u64().filter(|snapshot_index| *snapshot_index >= index);
@@ -103,8 +103,8 @@ fn snapshot(cluster: &Cluster) -> u64 {
 }
 
 /// Writes until `work` ends. Returns the longest write in ms.
-fn under_load<T: Send>(cluster: &Cluster, work: impl FnOnce() -> T + Send) -> u64 {
-    let mut load = Load::connect(&Target::leader_of(cluster), Operation::Write, LOAD_CLIENTS, LOAD_KEYS);
+fn longest_write_ms_during<T: Send>(cluster: &Cluster, work: impl FnOnce() -> T + Send) -> u64 {
+    let mut load = LoadGenerator::connect(&Target::leader_of(cluster), Operation::Write, LOAD_CLIENTS, LOAD_KEYS);
     std::thread::scope(|scope| {
         let work = scope.spawn(work);
         let mut longest_us = 0;
@@ -119,7 +119,7 @@ fn under_load<T: Send>(cluster: &Cluster, work: impl FnOnce() -> T + Send) -> u6
 }
 
 fn reset_peaks(cluster: &mut Cluster) {
-    for node in cluster.active() {
+    for node in cluster.active_nodes() {
         fs::write(format!("/proc/{}/clear_refs", cluster.process(node).id()), "5").expect("Linux resets the mark");
     }
 }

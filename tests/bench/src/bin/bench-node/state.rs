@@ -8,10 +8,10 @@ use std::path::Path;
 use std::time::Duration;
 
 use quorumscope_bench::median;
-use quorumscope_bench::plot::{self, Panel, Series};
+use quorumscope_bench::plot::{self, Panel, Point, Series};
 use quorumscope_tests::cluster::Cluster;
 
-use crate::load::{Limit, Load, Operation, Target};
+use crate::load::{Limit, LoadGenerator, Operation, Target};
 use crate::{Options, report};
 
 const VALUE_BYTES: usize = 1_000;
@@ -20,7 +20,7 @@ const CLIENTS: usize = 16;
 /// The number of clients that add keys.
 const FILLING_CLIENTS: usize = 512;
 /// The pause after keys were added, in which the nodes finish their background work.
-const SETTLE: Duration = Duration::from_secs(2);
+const SETTLE_TIME: Duration = Duration::from_secs(2);
 
 /// The writes per second of one program and protocol: for each size, one rate per round.
 struct Row<'a> {
@@ -31,13 +31,15 @@ struct Row<'a> {
 }
 
 impl Row<'_> {
-    fn median_rate(&self, size: usize) -> f64 {
-        median(&mut self.rates[size].clone())
+    fn median_rate(&self, size_index: usize) -> f64 {
+        median(&mut self.rates[size_index].clone())
     }
 
     /// The median throughput relative to the smallest state.
-    fn median_share(&self, size: usize) -> f64 {
-        median(&mut Vec::from_iter(self.rates[size].iter().zip(&self.rates[0]).map(|(rate, first)| rate / first)))
+    fn median_share(&self, size_index: usize) -> f64 {
+        let rate_pairs = self.rates[size_index].iter().zip(&self.rates[0]);
+        let mut shares: Vec<f64> = rate_pairs.map(|(rate, smallest_state_rate)| rate / smallest_state_rate).collect();
+        median(&mut shares)
     }
 }
 
@@ -56,7 +58,7 @@ pub fn measure(options: &Options) -> std::io::Result<()> {
     }
     for _ in 0..options.rounds {
         for row in &mut rows {
-            round(row, &sizes, options);
+            measure_round(row, &sizes, options);
         }
     }
 
@@ -66,42 +68,47 @@ pub fn measure(options: &Options) -> std::io::Result<()> {
     for size in &sizes {
         columns += &format!(" | {size} MB");
     }
-    report::table(&title, &columns);
+    report::print_table_header(&title, &columns);
     for row in &rows {
         let cell = |size| format!("{:.0} ({:.2})", row.median_rate(size), row.median_share(size));
         println!("| {} | {} |", row.name, Vec::from_iter((0..sizes.len()).map(cell)).join(" | "));
     }
     if let Some(path) = &options.picture {
-        fs::write(path, picture(&rows, &sizes))?;
+        fs::write(path, render_plot(&rows, &sizes))?;
     }
     Ok(())
 }
 
-fn round(row: &mut Row<'_>, sizes: &[u64], options: &Options) {
+fn measure_round(row: &mut Row<'_>, sizes: &[u64], options: &Options) {
     let cluster = Cluster::launch(options.plan(row.binary, row.protocol));
-    let connect =
-        |clients, keys| Load::with_values(&Target::leader_of(&cluster), Operation::Write, clients, keys, VALUE_BYTES);
-    let mut filled = 0;
-    let length = Duration::from_secs(options.seconds);
+    let connect = |clients, keys| {
+        LoadGenerator::with_values(&Target::leader_of(&cluster), Operation::Write, clients, keys, VALUE_BYTES)
+    };
+    let mut existing_keys = 0;
+    let duration = Duration::from_secs(options.seconds);
     for (size, rates) in sizes.iter().zip(&mut row.rates) {
         let keys = size * KEYS_PER_MB;
-        crate::write_all(&mut connect(FILLING_CLIENTS, filled..keys), keys - filled);
-        filled = keys;
-        std::thread::sleep(SETTLE);
+        crate::write_all(&mut connect(FILLING_CLIENTS, existing_keys..keys), keys - existing_keys);
+        existing_keys = keys;
+        std::thread::sleep(SETTLE_TIME);
+
         let mut load = connect(CLIENTS, 0..keys);
-        load.run(Limit::Time(length / 5));
-        let outcome = load.run(Limit::Time(length));
+        load.run(Limit::Time(duration / 5));
+        let outcome = load.run(Limit::Time(duration));
         let rate = outcome.latencies_us.len() as f64 / outcome.seconds;
         eprintln!("  {}, {size} MB: {rate:.0} a second, {} failed", row.name, outcome.failed);
         rates.push(rate);
     }
 }
 
-fn picture(rows: &[Row<'_>], sizes: &[u64]) -> String {
-    let panel = |title: String, y_ticks: &[f64], read: &dyn Fn(&Row<'_>, usize) -> f64| {
+fn render_plot(rows: &[Row<'_>], sizes: &[u64]) -> String {
+    let panel = |title: String, y_ticks: &[f64], value_at: &dyn Fn(&Row<'_>, usize) -> f64| {
         let series = |row: &Row<'_>| {
-            let point = |(index, size): (usize, &u64)| (*size as f64, read(row, index), read(row, index));
-            let is_lowest = rows.iter().all(|other| read(row, sizes.len() - 1) <= read(other, sizes.len() - 1));
+            let point = |(index, size): (usize, &u64)| {
+                let y = value_at(row, index);
+                Point { x: *size as f64, dot_y: y, line_y: y }
+            };
+            let is_lowest = rows.iter().all(|other| value_at(row, sizes.len() - 1) <= value_at(other, sizes.len() - 1));
             let label_offset = if is_lowest { 20.0 } else { -10.0 };
             Series { name: row.name.clone(), label_offset, points: sizes.iter().enumerate().map(point).collect() }
         };

@@ -10,8 +10,8 @@ use std::path::Path;
 use std::process::Command;
 
 use clap::ValueEnum;
-use quorumscope_tests::cluster::{Cluster, ClusterPlan, number};
-use quorumscope_tests::http::{Connection, metric};
+use quorumscope_tests::cluster::{Cluster, ClusterPlan, node_number};
+use quorumscope_tests::http::{Connection, sum_metric};
 use quorumscope_tests::process::{Process, Sandbox};
 use quorumscope_tests::{TIMEOUT, eventually};
 use rustix::process::{Resource, getrlimit, setrlimit};
@@ -89,7 +89,7 @@ pub struct Counters {
 }
 
 /// A cluster. Dropping it kills the processes and removes their data.
-pub struct Running {
+pub struct RunningSystem {
     servers: Servers,
     /// The API port and the process id of each node.
     nodes: Vec<(u16, u32)>,
@@ -100,8 +100,8 @@ enum Servers {
     Etcd { _processes: Vec<Process>, _sandbox: Sandbox },
 }
 
-impl Running {
-    pub fn start(system: System, options: &Options, compacts: bool) -> Self {
+impl RunningSystem {
+    pub fn start(system: System, options: &Options, compacts_history: bool) -> Self {
         if !system.is_etcd() {
             let protocol = if system == System::Pbft { "pbft" } else { "raft" };
             let plan = ClusterPlan { shards: system.shards(), ..options.plan(&options.binary, protocol) };
@@ -111,7 +111,8 @@ impl Running {
             return Self { nodes: nodes.collect(), servers: Servers::Ours(Box::new(cluster)) };
         }
         let sandbox = Sandbox::new(&options.dir);
-        let processes: Vec<_> = (1..=3).map(|node| etcd(&options.etcd, &sandbox, node, compacts)).collect();
+        let processes: Vec<_> =
+            (1..=3).map(|node| start_etcd(&options.etcd, &sandbox, node, compacts_history)).collect();
         let nodes = (sandbox.port + 1..).zip(processes.iter().map(Process::id)).collect();
         Self { nodes, servers: Servers::Etcd { _processes: processes, _sandbox: sandbox } }
     }
@@ -119,22 +120,22 @@ impl Running {
     /// The current leader, through the API of `system`.
     pub fn target(&self, system: System) -> Target {
         if let Servers::Ours(cluster) = &self.servers {
-            let ranges = system.shards().map_or_else(Vec::new, |shards| ranges(cluster, shards));
-            let port = ranges.first().map_or_else(|| cluster.sandbox.port + cluster.leader(), |(_, port)| *port);
+            let ranges = system.shards().map_or_else(Vec::new, |shards| await_range_leaders(cluster, shards));
+            let port = ranges.first().map_or_else(|| cluster.sandbox.port + cluster.await_leader(), |(_, port)| *port);
             return Target { port, api: Api::Rest(cluster.token.clone()), ranges };
         }
-        let is_leader = |port: &u16| metric(&metrics(*port), "etcd_server_is_leader") == Some(1.0);
+        let is_leader = |port: &u16| sum_metric(&fetch_metrics(*port), "etcd_server_is_leader") == Some(1.0);
         let port = eventually("etcd has a leader", || self.nodes.iter().map(|(port, _)| *port).find(is_leader));
         Target { port, api: if system == System::Etcd { Api::Grpc } else { Api::Gateway }, ranges: Vec::new() }
     }
 
     pub fn counters(&self) -> Counters {
-        let texts: Vec<_> = self.nodes.iter().map(|(port, _)| metrics(*port)).collect();
-        let total = |name| texts.iter().map(|text| metric(text, name)).sum::<Option<f64>>();
+        let texts: Vec<_> = self.nodes.iter().map(|(port, _)| fetch_metrics(*port)).collect();
+        let total = |name| texts.iter().map(|text| sum_metric(text, name)).sum::<Option<f64>>();
         let syncs = match &self.servers {
             Servers::Ours(cluster) if cluster.plan.shards.is_some() => {
                 let groups =
-                    |(port, _): &(u16, u32)| shard_map(*port)["groups"].as_array().cloned().unwrap_or_default();
+                    |(port, _): &(u16, u32)| fetch_shard_map(*port)["groups"].as_array().cloned().unwrap_or_default();
                 self.nodes.iter().flat_map(groups).map(|group| group["syncs"].as_f64()).sum()
             }
             Servers::Ours(_) => total("consensus_disk_syncs_total"),
@@ -143,15 +144,16 @@ impl Running {
         Counters {
             syncs: syncs.map(|syncs| syncs / texts.len() as f64),
             signature_seconds: total("consensus_signature_seconds_total"),
-            server_seconds: self.nodes.iter().map(|(_, id)| processor_seconds(*id)).sum(),
+            server_seconds: self.nodes.iter().map(|(_, process_id)| processor_seconds(*process_id)).sum(),
             client_seconds: processor_seconds(std::process::id()),
         }
     }
 
     /// The resident memory of the largest node.
     pub fn resident_mib(&self) -> f64 {
-        let kib = self.nodes.iter().map(|(_, id)| {
-            let output = Command::new("ps").args(["-o", "rss=", "-p", &id.to_string()]).output().expect("`ps` runs");
+        let kib = self.nodes.iter().map(|(_, process_id)| {
+            let output =
+                Command::new("ps").args(["-o", "rss=", "-p", &process_id.to_string()]).output().expect("`ps` runs");
             let kib = String::from_utf8_lossy(&output.stdout).trim().parse::<f64>().ok();
             kib.filter(|kib| *kib > 0.0).expect("every node still runs")
         });
@@ -159,24 +161,24 @@ impl Running {
     }
 }
 
-fn shard_map(port: u16) -> Value {
+fn fetch_shard_map(port: u16) -> Value {
     Connection::new(port, "", TIMEOUT).request("GET /shards", "").map(|reply| reply.json()).unwrap_or_default()
 }
 
 /// Waits until each group has its preferred leader. Returns the last slot of each range, with its leader's port.
-fn ranges(cluster: &Cluster, shards: u16) -> Vec<(u16, u16)> {
+fn await_range_leaders(cluster: &Cluster, shards: u16) -> Vec<(u16, u16)> {
     eventually("the leaders are spread", || {
-        let shard_map = shard_map(cluster.sandbox.port + 1);
+        let shard_map = fetch_shard_map(cluster.sandbox.port + 1);
         let range = |group: u16| {
-            let leader =
-                number(&shard_map["groups"][usize::from(group)]["leader"]).filter(|node| *node == group % 3 + 1)?;
+            let leader = node_number(&shard_map["groups"][usize::from(group)]["leader"])
+                .filter(|node| *node == group % 3 + 1)?;
             Some((shard_map["ranges"][usize::from(group - 1)]["last"].as_u64()? as u16, cluster.sandbox.port + leader))
         };
         (1..=shards).map(range).collect()
     })
 }
 
-fn etcd(program: &Path, sandbox: &Sandbox, node: u16, compacts: bool) -> Process {
+fn start_etcd(program: &Path, sandbox: &Sandbox, node: u16, compacts_history: bool) -> Process {
     let url = |offset: u16| format!("http://127.0.0.1:{}", sandbox.port + offset);
     let members: Vec<_> = (1..=3).map(|member| format!("n{member}={}", url(100 + member))).collect();
     let mut command = Command::new(program);
@@ -186,20 +188,21 @@ fn etcd(program: &Path, sandbox: &Sandbox, node: u16, compacts: bool) -> Process
     command.args(["--listen-peer-urls", &url(100 + node), "--initial-advertise-peer-urls", &url(100 + node)]);
     // Under load etcd would log a warning for each slow request, and the benchmark would measure that.
     command.args(["--quota-backend-bytes", "8589934592", "--logger", "zap", "--log-level", "error"]);
-    if compacts {
+    if compacts_history {
         command.args(["--auto-compaction-mode", "periodic", "--auto-compaction-retention", RETENTION]);
     }
-    Process::start(&mut command, &sandbox.log(node))
+    Process::start(&mut command, &sandbox.log_path(node))
 }
 
-fn metrics(port: u16) -> String {
+fn fetch_metrics(port: u16) -> String {
     Connection::new(port, "", TIMEOUT).request("GET /metrics", "").map(|reply| reply.body).unwrap_or_default()
 }
 
 /// User and system time of a process. Linux only.
-pub fn processor_seconds(id: u32) -> Option<f64> {
-    let stat = fs::read_to_string(format!("/proc/{id}/stat")).ok()?;
+pub fn processor_seconds(process_id: u32) -> Option<f64> {
+    let stat = fs::read_to_string(format!("/proc/{process_id}/stat")).ok()?;
     let fields = stat.rsplit_once(')')?.1.split_whitespace();
+    // User and system time are the 12th and 13th field after the program's name.
     let ticks: Option<f64> = fields.skip(11).take(2).map(|field| field.parse::<f64>().ok()).sum();
     Some(ticks? / rustix::param::clock_ticks_per_second() as f64)
 }

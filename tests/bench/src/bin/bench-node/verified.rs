@@ -31,83 +31,93 @@ struct Rates {
 
 /// How the concurrent writers get their clients.
 #[derive(Clone, Copy)]
-enum Clients {
+enum ClientSharing {
     Clones,
     Separate,
 }
 
 /// Prints one row for each Byzantine protocol and each number of concurrent requests.
 pub fn measure(options: &Options) {
-    report::table(
+    report::print_table_header(
         "Writes a second, and the ratio of each verified rate to the faster unverified one.",
         "protocol | concurrent requests | plain HTTP | unverified client | one verifying client | ratio | \
          separate verifying clients | ratio",
     );
     for protocol in PROTOCOLS {
-        for concurrent in options.clients.iter().copied().map(usize::from) {
-            let rounds = Vec::from_iter((0..options.rounds).map(|number| round(protocol, concurrent, number, options)));
-            let column = |read: fn(&Rates) -> f64| median(&mut Vec::from_iter(rounds.iter().map(read)));
+        for concurrency in options.clients.iter().copied().map(usize::from) {
+            let rounds = Vec::from_iter(
+                (0..options.rounds).map(|round_number| measure_round(protocol, concurrency, round_number, options)),
+            );
+            let median_of = |read: fn(&Rates) -> f64| median(&mut Vec::from_iter(rounds.iter().map(read)));
             println!(
-                "| {protocol} | {concurrent} | {:.0} | {:.0} | {:.0} | {:.2} | {:.0} | {:.2} |",
-                column(|rates| rates.http),
-                column(|rates| rates.unverified),
-                column(|rates| rates.verified_clones),
-                column(|rates| rates.verified_clones / rates.http.max(rates.unverified)),
-                column(|rates| rates.verified_separate),
-                column(|rates| rates.verified_separate / rates.http.max(rates.unverified)),
+                "| {protocol} | {concurrency} | {:.0} | {:.0} | {:.0} | {:.2} | {:.0} | {:.2} |",
+                median_of(|rates| rates.http),
+                median_of(|rates| rates.unverified),
+                median_of(|rates| rates.verified_clones),
+                median_of(|rates| rates.verified_clones / rates.http.max(rates.unverified)),
+                median_of(|rates| rates.verified_separate),
+                median_of(|rates| rates.verified_separate / rates.http.max(rates.unverified)),
             );
         }
     }
 }
 
-fn round(protocol: &str, concurrent: usize, number: u32, options: &Options) -> Rates {
+fn measure_round(protocol: &str, concurrency: usize, round_number: u32, options: &Options) -> Rates {
     let cluster = Cluster::launch(options.plan(&options.binary, protocol));
     let mut rates = Rates::default();
     // The state grows during a round, so each round starts with another load.
-    for turn in number..number + 4 {
+    for turn in round_number..round_number + 4 {
         match turn % 4 {
-            0 => rates.http = http_write_rate(&cluster, concurrent, options),
+            0 => rates.http = http_write_rate(&cluster, concurrency, options),
             1 => {
-                let config = ClientConfig { trust: None, credential_file: None, ..leader_first(&cluster) };
-                rates.unverified = client_rate(&config, Clients::Clones, concurrent, options);
+                let config = ClientConfig { trust: None, credential_file: None, ..config_with_leader_first(&cluster) };
+                rates.unverified = client_rate(&config, ClientSharing::Clones, concurrency, options);
             }
-            2 => rates.verified_clones = client_rate(&leader_first(&cluster), Clients::Clones, concurrent, options),
-            _ => rates.verified_separate = client_rate(&leader_first(&cluster), Clients::Separate, concurrent, options),
+            2 => {
+                rates.verified_clones =
+                    client_rate(&config_with_leader_first(&cluster), ClientSharing::Clones, concurrency, options)
+            }
+            _ => {
+                rates.verified_separate =
+                    client_rate(&config_with_leader_first(&cluster), ClientSharing::Separate, concurrency, options)
+            }
         }
     }
-    eprintln!("  {protocol}, {concurrent}: {rates:.0?}");
+    eprintln!("  {protocol}, {concurrency}: {rates:.0?}");
     rates
 }
 
-fn leader_first(cluster: &Cluster) -> ClientConfig {
+fn config_with_leader_first(cluster: &Cluster) -> ClientConfig {
     let mut config =
         ClientConfig::load(cluster.sandbox.dir.join("cluster/client.toml")).expect("the file is generated");
-    config.endpoints.swap(0, usize::from(cluster.leader()) - 1);
+    config.endpoints.swap(0, usize::from(cluster.await_leader()) - 1);
     config
 }
 
-fn client_rate(config: &ClientConfig, kind: Clients, concurrent: usize, options: &Options) -> f64 {
+fn client_rate(config: &ClientConfig, kind: ClientSharing, concurrency: usize, options: &Options) -> f64 {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("the runtime starts");
     let new_client = || Client::new(config, TIMEOUT).expect("the configuration is generated");
     let clients = match kind {
-        Clients::Clones => vec![new_client(); concurrent],
-        Clients::Separate => Vec::from_iter(std::iter::repeat_with(new_client).take(concurrent)),
+        ClientSharing::Clones => vec![new_client(); concurrency],
+        ClientSharing::Separate => Vec::from_iter(std::iter::repeat_with(new_client).take(concurrency)),
     };
-    let length = Duration::from_secs(options.seconds);
-    let start = Instant::now() + length / 5;
+    let duration = Duration::from_secs(options.seconds);
+    let start = Instant::now() + duration / 5;
     let key_count = options.keys;
     let counts = runtime.block_on(async {
         let keys =
-            |first| (0..key_count).cycle().skip(first).step_by(concurrent).map(move |key| key * STRIDE % key_count);
-        let writers =
-            clients.into_iter().enumerate().map(|(first, client)| write(client, keys(first), start, start + length));
+            |first| (0..key_count).cycle().skip(first).step_by(concurrency).map(move |key| key * STRIDE % key_count);
+        let writers = clients
+            .into_iter()
+            .enumerate()
+            .map(|(first, client)| write_until(client, keys(first), start, start + duration));
         JoinSet::from_iter(writers).join_all().await
     });
-    f64::from(counts.iter().sum::<u32>()) / length.as_secs_f64()
+    f64::from(counts.iter().sum::<u32>()) / duration.as_secs_f64()
 }
 
 /// Writes one key after another. Returns the number of writes that completed between `start` and `end`.
-async fn write(mut client: Client, keys: impl Iterator<Item = u64>, start: Instant, end: Instant) -> u32 {
+async fn write_until(mut client: Client, keys: impl Iterator<Item = u64>, start: Instant, end: Instant) -> u32 {
     let value = "v".repeat(VALUE_BYTES);
     let mut count = 0;
     for key in keys {

@@ -30,14 +30,14 @@ use serde::Serialize;
 
 use crate::count::CountingKeys;
 
-pub const CLUSTER: u64 = 1;
+pub const CLUSTER_ID: u64 = 1;
 
 /// The number of batches in flight.
-const IN_FLIGHT: u64 = 4;
+const BATCHES_IN_FLIGHT: u64 = 4;
 
 /// The maximum number of clients that sign requests individually. Replicas cache replies for 1,024 clients, so with
 /// more requests in flight, each client sends several.
-const CLIENTS: u64 = 1_000;
+const MAX_CLIENTS: u64 = 1_000;
 
 /// The minimum size of a replica's cache of verified signatures, as in the simulator. Proposals repeat requests that
 /// clients have sent to all replicas.
@@ -75,7 +75,7 @@ fn pbft_settings(setup: &Setup) -> pbft::Settings {
         max_batch_requests: setup.batch as u32,
         checkpoint_interval: interval,
         window: 4 * interval,
-        ..pbft::Settings::new(CLUSTER, voters(setup))
+        ..pbft::Settings::new(CLUSTER_ID, voters(setup))
     }
 }
 
@@ -107,7 +107,7 @@ impl BenchProtocol for Epochs<hotstuff::HotStuff<AllOn>> {
     const REPEATS_SIGNATURES: bool = true;
 
     fn config(setup: &Setup, signers: Arc<CountingKeys>) -> Self::Config {
-        let mut config = hotstuff::Config::new(CLUSTER, voters(setup), signers, AllOn);
+        let mut config = hotstuff::Config::new(CLUSTER_ID, voters(setup), signers, AllOn);
         config.settings.max_batch_requests = setup.batch as u32;
         config.settings.checkpoint_interval = setup.checkpoint_interval;
         config.settings.max_blocks = 4 * setup.checkpoint_interval + 64;
@@ -161,7 +161,7 @@ impl BenchProtocol for Raft<AllOn> {
 
 struct BenchNode<P: BenchProtocol> {
     replica: Executor<P, Tally>,
-    verified: SignatureCache,
+    signature_cache: SignatureCache,
 }
 
 /// A batch of requests in flight.
@@ -185,32 +185,36 @@ pub struct Cluster<P: BenchProtocol> {
     pub keys: Arc<CountingKeys>,
     clients: Vec<Arc<dyn Signer>>,
     now: Now,
-    number: u64,
+    submitted_requests: u64,
     /// The batches in flight, each with the number of its first request.
     pending: VecDeque<(u64, PendingBatch)>,
-    pub done: u64,
-    needed: u32,
-    claims: Vec<SignatureCheck>,
+    pub completed_requests: u64,
+    reply_quorum: u32,
+    signature_checks: Vec<SignatureCheck>,
     /// The traffic of each decision, if counting is enabled.
-    pub sent: Option<Vec<Traffic>>,
+    pub traffic: Option<Vec<Traffic>>,
 }
 
 impl<P: BenchProtocol> Cluster<P> {
     pub fn new(setup: Setup) -> Self {
-        let clients = if setup.bundled { IN_FLIGHT } else { (IN_FLIGHT * setup.batch).min(CLIENTS) };
+        let clients =
+            if setup.bundled { BATCHES_IN_FLIGHT } else { (BATCHES_IN_FLIGHT * setup.batch).min(MAX_CLIENTS) };
         let keys = Arc::new(CountingKeys::new(setup.scheme, setup.nodes, clients));
         let config = P::config(&setup, Arc::clone(&keys));
         let now = Now { mono: MonoTime(1_000_000), wall: WallTime(1_000_000) };
-        let start = |node: NodeId| {
-            let image = DiskImage::formatted(CLUSTER, node, Membership::from_voters(voters(&setup)));
-            let needed = (2 * IN_FLIGHT * setup.batch) as usize;
-            let cache_size =
-                if P::REPEATS_SIGNATURES && setup.scheme == Scheme::Real { needed.max(MIN_CACHE_SIZE) } else { 0 };
+        let start_node = |node: NodeId| {
+            let image = DiskImage::formatted(CLUSTER_ID, node, Membership::from_voters(voters(&setup)));
+            let signatures_in_flight = (2 * BATCHES_IN_FLIGHT * setup.batch) as usize;
+            let cache_size = if P::REPEATS_SIGNATURES && setup.scheme == Scheme::Real {
+                signatures_in_flight.max(MIN_CACHE_SIZE)
+            } else {
+                0
+            };
             let replica = Executor::recover(&config, node, image, Tally::default(), 7, now);
-            BenchNode { replica, verified: SignatureCache::new(cache_size) }
+            BenchNode { replica, signature_cache: SignatureCache::new(cache_size) }
         };
-        let nodes = voters(&setup).into_iter().map(start).collect();
-        let clients = (1..=clients).map(|client| keys.of(Identity::Client(ClientId(client)))).collect();
+        let nodes = voters(&setup).into_iter().map(start_node).collect();
+        let clients = (1..=clients).map(|client| keys.counted_signer(Identity::Client(ClientId(client)))).collect();
         let mut cluster = Self {
             setup,
             nodes,
@@ -218,21 +222,21 @@ impl<P: BenchProtocol> Cluster<P> {
             keys,
             clients,
             now,
-            number: 0,
+            submitted_requests: 0,
             pending: VecDeque::new(),
-            done: 0,
-            needed: if P::SIGNED { one_honest(setup.nodes) } else { 1 },
-            claims: Vec::new(),
-            sent: None,
+            completed_requests: 0,
+            reply_quorum: if P::SIGNED { one_honest(setup.nodes) } else { 1 },
+            signature_checks: Vec::new(),
+            traffic: None,
         };
         if !P::SIGNED {
-            cluster.elect();
+            cluster.elect_first_node();
         }
         cluster
     }
 
     /// Fires the first replica's election timer, so that it becomes the leader.
-    fn elect(&mut self) {
+    fn elect_first_node(&mut self) {
         self.now.mono = self.nodes[0].replica.next_deadline().expect("every node has a timer");
         self.step(0, Input::DeadlineReached);
         while let Some((from, to, message)) = self.queue.pop_front() {
@@ -242,10 +246,12 @@ impl<P: BenchProtocol> Cluster<P> {
 
     /// Runs until `requests` more requests have completed.
     pub fn run(&mut self, requests: u64) {
-        let end = self.done + requests;
-        while self.done < end {
-            while (self.number - self.done) + self.setup.batch <= IN_FLIGHT * self.setup.batch {
-                self.submit();
+        let end = self.completed_requests + requests;
+        while self.completed_requests < end {
+            while (self.submitted_requests - self.completed_requests) + self.setup.batch
+                <= BATCHES_IN_FLIGHT * self.setup.batch
+            {
+                self.submit_batch();
             }
             let (from, to, message) = self.queue.pop_front().expect("a message is in flight while requests wait");
             self.deliver(from, to, message);
@@ -253,16 +259,16 @@ impl<P: BenchProtocol> Cluster<P> {
     }
 
     /// Asserts that replicas that applied as many commands as the first one have the same state.
-    pub fn check(&self) {
+    pub fn assert_replicas_agree(&self) {
         let tallies = self.nodes.iter().map(|node| node.replica.machine());
         let first = self.nodes[0].replica.machine();
         assert!(tallies.clone().all(|tally| tally.count() != first.count() || tally == first), "replicas differ");
-        assert!(tallies.filter(|tally| tally.count() >= self.done).count() >= self.needed as usize);
+        assert!(tallies.filter(|tally| tally.count() >= self.completed_requests).count() >= self.reply_quorum as usize);
     }
 
     /// Submits one batch of client requests.
-    fn submit(&mut self) {
-        let first = self.number + 1;
+    fn submit_batch(&mut self) {
+        let first_number = self.submitted_requests + 1;
         let batch = self.setup.batch;
         let clients = self.clients.len() as u64;
         let proposal = |client: u64, number: u64| {
@@ -271,44 +277,47 @@ impl<P: BenchProtocol> Cluster<P> {
             let number = RequestNumber(number);
             Proposal { client, number, class: DurabilityClass::Critical, tags: Tags::new(), payload }
         };
-        self.number += batch;
+        self.submitted_requests += batch;
         let replies = (0..batch).map(|_| Vec::new()).collect();
-        self.pending.push_back((first, PendingBatch { replies, unanswered: batch as usize }));
+        self.pending.push_back((first_number, PendingBatch { replies, unanswered: batch as usize }));
         if !P::SIGNED {
-            let proposals = (first..first + batch).map(|number| proposal(1 + number % clients, number)).collect();
+            let proposals =
+                (first_number..first_number + batch).map(|number| proposal(1 + number % clients, number)).collect();
             return self.step(0, Input::Propose(proposals));
         }
+
         let signed = |client: u64, proposals: Vec<Proposal>| {
             let signer = &*self.clients[client as usize - 1];
-            Arc::new(Bundle::signed(CLUSTER, proposals.into_iter().collect(), signer))
+            Arc::new(Bundle::signed(CLUSTER_ID, proposals.into_iter().collect(), signer))
         };
-        let numbers = first..first + batch;
+        let numbers = first_number..first_number + batch;
         let bundles: Vec<Arc<Bundle>> = if self.setup.bundled {
-            let client = 1 + first / batch % clients;
+            let client = 1 + first_number / batch % clients;
             vec![signed(client, numbers.map(|number| proposal(client, number)).collect())]
         } else {
             let client = |number: u64| 1 + number % clients;
             numbers.map(|number| signed(client(number), vec![proposal(client(number), number)])).collect()
         };
+
         let recipients = if P::SENDS_TO_ALL { self.nodes.len() } else { 1 };
         for index in 0..recipients {
-            let BenchNode { replica, verified } = &mut self.nodes[index];
-            self.claims.clear();
+            let BenchNode { replica, signature_cache } = &mut self.nodes[index];
+            self.signature_checks.clear();
             for bundle in &bundles {
-                replica.protocol().request_claims(bundle, &mut self.claims);
+                replica.protocol().request_claims(bundle, &mut self.signature_checks);
             }
-            verified.check(&*self.keys, &self.claims).expect("clients are honest");
+            signature_cache.check(&*self.keys, &self.signature_checks).expect("clients are honest");
             self.step(index, Input::Requests(bundles.clone()));
         }
     }
 
     fn deliver(&mut self, from: NodeId, to: NodeId, message: P::Message) {
         let index = to.0 as usize - 1;
-        let BenchNode { replica, verified } = &mut self.nodes[index];
-        self.claims.clear();
-        replica.protocol().claims(from, &message, &mut self.claims);
-        if !self.claims.is_empty() {
-            verified.check(&*self.keys, &self.claims).expect("replicas are honest");
+        let BenchNode { replica, signature_cache } = &mut self.nodes[index];
+        self.signature_checks.clear();
+        replica.protocol().claims(from, &message, &mut self.signature_checks);
+        if !self.signature_checks.is_empty() {
+            signature_cache.check(&*self.keys, &self.signature_checks).expect("replicas are honest");
         }
         self.now.mono.0 += 1;
         self.now.wall.0 += 1;
@@ -321,11 +330,11 @@ impl<P: BenchProtocol> Cluster<P> {
         for output in outputs {
             match output {
                 Output::Send(to, message) => {
-                    self.count(&message);
+                    self.count_traffic(&message);
                     self.queue.push_back((NodeId(index as u32 + 1), to, message));
                 }
                 Output::Response(_, _, Outcome::Replied(reply)) => self.on_reply(*reply),
-                Output::Response(_, number, Outcome::Applied { .. }) => self.applied(number),
+                Output::Response(_, number, Outcome::Applied { .. }) => self.on_applied(number),
                 Output::Response(_, _, other) => panic!("a request failed: {other:?}"),
                 Output::Operator(_) => {}
             }
@@ -334,41 +343,43 @@ impl<P: BenchProtocol> Cluster<P> {
 
     /// Handles a reply. The client verifies the first f+1 matching replies, in one batch for a whole bundle.
     fn on_reply(&mut self, reply: Reply) {
-        let oldest = self.pending.front().map_or(u64::MAX, |(first, _)| *first);
-        let needed = self.needed as usize;
+        let oldest = self.pending.front().map_or(u64::MAX, |(first_number, _)| *first_number);
+        let reply_quorum = self.reply_quorum as usize;
         let Some(batch_index) = reply.number.0.checked_sub(oldest).map(|offset| offset / self.setup.batch) else {
             return;
         };
-        let Some((first, pending)) = self.pending.get_mut(batch_index as usize) else { return };
-        let replies = &mut pending.replies[(reply.number.0 - *first) as usize];
-        if replies.len() >= needed {
+        let Some((first_number, pending)) = self.pending.get_mut(batch_index as usize) else { return };
+        let replies = &mut pending.replies[(reply.number.0 - *first_number) as usize];
+        if replies.len() >= reply_quorum {
             return;
         }
         assert!(replies.first().is_none_or(|first_reply| first_reply.agrees_with(&reply)), "replies differ");
         replies.push(reply);
-        if replies.len() < needed {
+        if replies.len() < reply_quorum {
             return;
         }
+
         pending.unanswered -= 1;
         if !self.setup.bundled {
-            let claims: Vec<_> = replies.iter().map(|reply| reply.claim(CLUSTER)).collect();
-            self.keys.verify(&claims).expect("replicas sign their replies");
-            self.done += 1;
+            let signature_checks: Vec<_> = replies.iter().map(|reply| reply.claim(CLUSTER_ID)).collect();
+            self.keys.verify(&signature_checks).expect("replicas sign their replies");
+            self.completed_requests += 1;
         } else if pending.unanswered == 0 {
-            let claims: Vec<_> = pending.replies.iter().flatten().map(|reply| reply.claim(CLUSTER)).collect();
-            self.keys.verify(&claims).expect("replicas sign their replies");
-            self.done += self.setup.batch;
+            let signature_checks: Vec<_> =
+                pending.replies.iter().flatten().map(|reply| reply.claim(CLUSTER_ID)).collect();
+            self.keys.verify(&signature_checks).expect("replicas sign their replies");
+            self.completed_requests += self.setup.batch;
         }
         self.remove_completed();
     }
 
     /// Handles the Raft leader's response that a request was applied.
-    fn applied(&mut self, number: RequestNumber) {
-        let oldest = self.pending.front().map_or(u64::MAX, |(first, _)| *first);
+    fn on_applied(&mut self, number: RequestNumber) {
+        let oldest = self.pending.front().map_or(u64::MAX, |(first_number, _)| *first_number);
         let Some(batch_index) = number.0.checked_sub(oldest).map(|offset| offset / self.setup.batch) else { return };
         let Some((_, pending)) = self.pending.get_mut(batch_index as usize) else { return };
         pending.unanswered -= 1;
-        self.done += 1;
+        self.completed_requests += 1;
         self.remove_completed();
     }
 
@@ -378,14 +389,14 @@ impl<P: BenchProtocol> Cluster<P> {
         }
     }
 
-    fn count(&mut self, message: &P::Message) {
-        let (Some(sent), Some(decision)) = (&mut self.sent, P::decision(message)) else { return };
+    fn count_traffic(&mut self, message: &P::Message) {
+        let (Some(traffic), Some(decision)) = (&mut self.traffic, P::decision(message)) else { return };
         let bytes = postcard::to_allocvec(message).expect("messages encode").len();
         let index = decision as usize;
-        if sent.len() <= index {
-            sent.resize(index + 1, Traffic::default());
+        if traffic.len() <= index {
+            traffic.resize(index + 1, Traffic::default());
         }
-        sent[index].messages += 1;
-        sent[index].bytes += bytes as u64;
+        traffic[index].messages += 1;
+        traffic[index].bytes += bytes as u64;
     }
 }

@@ -36,29 +36,29 @@ impl OpCounter {
         result
     }
 
-    fn read(&self) -> Total {
-        Total { operations: self.operations.load(Relaxed), nanos: self.nanos.load(Relaxed) }
+    fn read(&self) -> OperationTotal {
+        OperationTotal { operations: self.operations.load(Relaxed), nanos: self.nanos.load(Relaxed) }
     }
 }
 
 /// A snapshot of an `OpCounter`'s counters.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Total {
+pub struct OperationTotal {
     pub operations: u64,
     pub nanos: u64,
 }
 
-impl Total {
+impl OperationTotal {
     pub fn since(self, before: Self) -> Self {
         Self { operations: self.operations - before.operations, nanos: self.nanos - before.nanos }
     }
 }
 
 /// The totals for client signing, replica signing, single verification and batch verification.
-pub type Totals = [Total; 4];
+pub type Totals = [OperationTotal; 4];
 
 /// The names of [`Totals`].
-pub const KINDS: [&str; 4] = ["client signs", "replica signs", "verified alone", "verified in batches"];
+pub const OPERATION_NAMES: [&str; 4] = ["client signs", "replica signs", "verified alone", "verified in batches"];
 
 #[derive(Debug, Default)]
 pub struct Counts([OpCounter; 4]);
@@ -71,17 +71,17 @@ impl Counts {
 
 /// The recorded operations of each kind, for replay.
 #[derive(Debug, Default)]
-struct Tape {
+struct Recording {
     signed: [Vec<(Arc<dyn Signer>, Statement)>; 2],
     verified: [Vec<Vec<SignatureCheck>>; 2],
 }
 
-/// The indexes of `Tape::verified`.
+/// The indexes of `Recording::verified`.
 const ALONE: usize = 0;
 const IN_BATCH: usize = 1;
 
 /// The minimum replay time for each kind.
-const REPLAYED_NANOS: u64 = 60_000_000;
+const MIN_REPLAY_NANOS: u64 = 60_000_000;
 
 /// The keys of a cluster and its clients. Counts every operation on them.
 #[derive(Debug)]
@@ -94,13 +94,13 @@ pub struct CountingKeys {
 #[derive(Debug, Default)]
 struct Shared {
     counts: Counts,
-    tape: Mutex<Option<Tape>>,
+    recording: Mutex<Option<Recording>>,
 }
 
 impl Shared {
-    fn record(&self, write: impl FnOnce(&mut Tape)) {
-        if let Some(tape) = self.tape.lock().expect("one thread").as_mut() {
-            write(tape);
+    fn record(&self, write: impl FnOnce(&mut Recording)) {
+        if let Some(recording) = self.recording.lock().expect("one thread").as_mut() {
+            write(recording);
         }
     }
 }
@@ -121,7 +121,7 @@ impl Signer for CountedSigner {
             Identity::Client(_) => 0,
             Identity::Node(_) => 1,
         };
-        self.shared.record(|tape| tape.signed[kind].push((Arc::clone(&self.signer), statement.clone())));
+        self.shared.record(|recording| recording.signed[kind].push((Arc::clone(&self.signer), statement.clone())));
         self.shared.counts.0[kind].measure(1, || self.signer.sign(statement))
     }
 }
@@ -133,34 +133,34 @@ impl CountingKeys {
         Self { keys, verifier, shared: Arc::default() }
     }
 
-    pub fn of(&self, identity: Identity) -> Arc<dyn Signer> {
+    pub fn counted_signer(&self, identity: Identity) -> Arc<dyn Signer> {
         Arc::new(CountedSigner { signer: self.keys.signer(identity), shared: Arc::clone(&self.shared) })
     }
 
-    pub fn read(&self) -> Totals {
+    pub fn totals(&self) -> Totals {
         self.shared.counts.read()
     }
 
     /// Starts recording operations.
-    pub fn record(&self) {
-        *self.shared.tape.lock().expect("one thread") = Some(Tape::default());
+    pub fn start_recording(&self) {
+        *self.shared.recording.lock().expect("one thread") = Some(Recording::default());
     }
 
     /// Replays the recorded operations and returns each kind's rate per second, or 0 if none was recorded.
-    pub fn rates(&self) -> [f64; 4] {
-        let tape = self.shared.tape.lock().expect("one thread").take().expect("recording was started");
-        let [client_signatures, replica_signatures] = &tape.signed;
-        let [alone, batched] = &tape.verified;
-        let sign = |list: &Vec<(Arc<dyn Signer>, Statement)>| {
-            rate(list.len(), || {
-                for (signer, statement) in list {
+    pub fn replay_rates(&self) -> [f64; 4] {
+        let recording = self.shared.recording.lock().expect("one thread").take().expect("recording was started");
+        let [client_signatures, replica_signatures] = &recording.signed;
+        let [alone, batched] = &recording.verified;
+        let sign = |recorded: &Vec<(Arc<dyn Signer>, Statement)>| {
+            operations_per_second(recorded.len(), || {
+                for (signer, statement) in recorded {
                     black_box(signer.sign(statement));
                 }
             })
         };
-        let verify = |list: &Vec<Vec<SignatureCheck>>| {
-            rate(list.iter().map(Vec::len).sum(), || {
-                for claims in list {
+        let verify = |recorded: &Vec<Vec<SignatureCheck>>| {
+            operations_per_second(recorded.iter().map(Vec::len).sum(), || {
+                for claims in recorded {
                     self.verifier.verify(claims).expect("valid signatures");
                 }
             })
@@ -169,10 +169,10 @@ impl CountingKeys {
     }
 }
 
-fn rate(operations: usize, work: impl Fn()) -> f64 {
+fn operations_per_second(operations: usize, work: impl Fn()) -> f64 {
     let start = cpu_nanos();
     let mut replayed = 0;
-    while operations > 0 && cpu_nanos() - start < REPLAYED_NANOS {
+    while operations > 0 && cpu_nanos() - start < MIN_REPLAY_NANOS {
         work();
         replayed += operations;
     }
@@ -181,14 +181,14 @@ fn rate(operations: usize, work: impl Fn()) -> f64 {
 
 impl Signers for CountingKeys {
     fn signer(&self, node: NodeId) -> Option<Arc<dyn Signer>> {
-        Some(self.of(Identity::Node(node)))
+        Some(self.counted_signer(Identity::Node(node)))
     }
 }
 
 impl Verifier for CountingKeys {
     fn verify(&self, claims: &[SignatureCheck]) -> Result<(), InvalidSignature> {
         let kind = if claims.len() >= MIN_BATCH_SIZE { IN_BATCH } else { ALONE };
-        self.shared.record(|tape| tape.verified[kind].push(claims.to_vec()));
+        self.shared.record(|recording| recording.verified[kind].push(claims.to_vec()));
         // The counters of verification follow the two counters of signing.
         self.shared.counts.0[2 + kind].measure(claims.len(), || self.verifier.verify(claims))
     }

@@ -24,8 +24,8 @@ use std::path::PathBuf;
 use anyhow::Context as _;
 use clap::{Parser, Subcommand};
 use cluster::{BenchProtocol, Cluster, Setup, Traffic};
-use count::{KINDS, Totals, cpu_nanos};
-use quorumscope_bench::plot::{self, Panel, Series};
+use count::{OPERATION_NAMES, Totals, cpu_nanos};
+use quorumscope_bench::plot::{self, Panel, Point, Series};
 use quorumscope_core::protocols::{hotstuff::HotStuff, hybrid::Hybrid, pbft::Pbft};
 use quorumscope_core::replica::epoch::Epochs;
 use quorumscope_lab::keys::Scheme;
@@ -67,8 +67,8 @@ enum Measurement {
 
 fn main() -> anyhow::Result<()> {
     match Arguments::parse().measurement {
-        Measurement::Throughput { samples, commands } => throughput(samples, commands),
-        Measurement::Messages { picture } => return messages(picture),
+        Measurement::Throughput { samples, commands } => print_throughput(samples, commands),
+        Measurement::Messages { picture } => return print_message_costs(picture),
         Measurement::Beside { samples, commands } => overhead::print(samples.max(1), commands),
     }
     Ok(())
@@ -88,39 +88,44 @@ impl Sample {
     }
 
     /// 1 / Σ(operations per command ÷ operations a second).
-    fn limit(&self) -> f64 {
-        let seconds_per_command = |(total, rate): (&count::Total, f64)| {
+    fn signature_limit(&self) -> f64 {
+        let seconds_per_command = |(total, rate): (&count::OperationTotal, f64)| {
             let per_command = total.operations as f64 / self.commands as f64;
             if total.operations == 0 || rate == 0.0 { 0.0 } else { per_command / rate }
         };
         1.0 / self.counted.iter().zip(self.rates).map(seconds_per_command).sum::<f64>()
     }
 
-    fn share(&self) -> f64 {
-        self.per_second() / self.limit()
+    fn share_of_limit(&self) -> f64 {
+        self.per_second() / self.signature_limit()
     }
 }
 
-fn sample<P: BenchProtocol>(batch: u64, bundled: bool, commands: u64) -> Sample {
+fn take_sample<P: BenchProtocol>(batch: u64, bundled: bool, commands: u64) -> Sample {
     let setup = Setup { nodes: 4, batch, bundled, scheme: Scheme::Real, checkpoint_interval: 128 };
     let mut cluster = Cluster::<P>::new(setup);
-    let rounded = commands.div_ceil(batch).max(8) * batch;
-    cluster.run(rounded.div_ceil(8).next_multiple_of(batch));
-    let before = cluster.keys.read();
-    let done = cluster.done;
+    let measured_commands = commands.div_ceil(batch).max(8) * batch;
+
+    // Warm up with an eighth of the commands.
+    cluster.run(measured_commands.div_ceil(8).next_multiple_of(batch));
+
+    let before = cluster.keys.totals();
+    let completed_before = cluster.completed_requests;
     let start = cpu_nanos();
-    cluster.run(rounded);
+    cluster.run(measured_commands);
     let nanos = cpu_nanos() - start;
-    cluster.check();
-    let after = cluster.keys.read();
+    cluster.assert_replicas_agree();
+    let after = cluster.keys.totals();
     let counted = [0, 1, 2, 3].map(|kind: usize| after[kind].since(before[kind]));
-    let commands = cluster.done - done;
-    cluster.keys.record();
+    let commands = cluster.completed_requests - completed_before;
+
+    // Record a few more batches, whose signature operations are then replayed alone.
+    cluster.keys.start_recording();
     cluster.run(4 * batch.max(64));
-    Sample { commands, nanos, counted, rates: cluster.keys.rates() }
+    Sample { commands, nanos, counted, rates: cluster.keys.replay_rates() }
 }
 
-fn throughput(samples: usize, commands: u64) {
+fn print_throughput(samples: usize, commands: u64) {
     println!(
         "4 replicas and their clients on one core, commands of 16 bytes, Ed25519; of {samples} samples that of the median share"
     );
@@ -134,17 +139,17 @@ fn throughput(samples: usize, commands: u64) {
             if bundled && batch == 1 {
                 continue;
             }
-            row::<Epochs<Pbft>>(samples, batch, bundled, commands);
-            row::<Epochs<HotStuff>>(samples, batch, bundled, commands);
-            row::<Epochs<Hybrid>>(samples, batch, bundled, commands);
+            print_throughput_row::<Epochs<Pbft>>(samples, batch, bundled, commands);
+            print_throughput_row::<Epochs<HotStuff>>(samples, batch, bundled, commands);
+            print_throughput_row::<Epochs<Hybrid>>(samples, batch, bundled, commands);
         }
     }
-    println!("operations, rates, time: {}", KINDS.join(", "));
+    println!("operations, rates, time: {}", OPERATION_NAMES.join(", "));
 }
 
-fn row<P: BenchProtocol>(samples: usize, batch: u64, bundled: bool, commands: u64) {
-    let mut results: Vec<Sample> = (0..samples).map(|_| sample::<P>(batch, bundled, commands)).collect();
-    results.sort_by(|a, b| a.share().total_cmp(&b.share()));
+fn print_throughput_row<P: BenchProtocol>(samples: usize, batch: u64, bundled: bool, commands: u64) {
+    let mut results: Vec<Sample> = (0..samples).map(|_| take_sample::<P>(batch, bundled, commands)).collect();
+    results.sort_by(|a, b| a.share_of_limit().total_cmp(&b.share_of_limit()));
     let median = &results[samples / 2];
     let name = P::NAME;
     let signed = if bundled { "bundled" } else { "one by one" };
@@ -152,13 +157,13 @@ fn row<P: BenchProtocol>(samples: usize, batch: u64, bundled: bool, commands: u6
     let operations = median.counted.map(|total| format!("{:>6.2}", per_command(total.operations))).concat();
     let rates = median.rates.map(|rate| format!("{:>6.1}", rate / 1e3)).concat();
     let times = median.counted.map(|total| format!("{:>7.1}", per_command(total.nanos) / 1e3)).concat();
-    let rest = median.nanos - median.counted.iter().map(|total| total.nanos).sum::<u64>();
+    let other_nanos = median.nanos - median.counted.iter().map(|total| total.nanos).sum::<u64>();
     let speed = median.per_second();
-    let limit = median.limit();
+    let limit = median.signature_limit();
     println!(
         "{name:<9}{batch:>6} {signed:<10}{speed:>8.0}{limit:>9.0}{:>7.1} |{operations:>26} |{rates:>26} |{times:>28}{:>7.1}",
-        100.0 * median.share(),
-        per_command(rest) / 1e3
+        100.0 * median.share_of_limit(),
+        per_command(other_nanos) / 1e3
     );
 }
 
@@ -172,22 +177,26 @@ pub struct Cost {
 
 /// Each signed client request is one batch. Measures decision 8 in a run of 16, to exclude the start and the end
 /// of the run.
-fn cost<P: BenchProtocol>(nodes: u32, formula: u64) -> Cost {
+fn measure_decision_cost<P: BenchProtocol>(nodes: u32, formula: u64) -> Cost {
     let setup = Setup { nodes, batch: 1, bundled: false, scheme: Scheme::Cheap, checkpoint_interval: 128 };
     let mut cluster = Cluster::<P>::new(setup);
-    cluster.sent = Some(Vec::new());
+    cluster.traffic = Some(Vec::new());
     cluster.run(16);
-    cluster.check();
-    let sent = cluster.sent.take().expect("counting is enabled");
-    let Traffic { messages, bytes } = sent[8];
-    assert_eq!((sent[7].messages, sent[9].messages), (messages, messages), "all decisions take equally many messages");
+    cluster.assert_replicas_agree();
+    let traffic = cluster.traffic.take().expect("counting is enabled");
+    let Traffic { messages, bytes } = traffic[8];
+    assert_eq!(
+        (traffic[7].messages, traffic[9].messages),
+        (messages, messages),
+        "all decisions take equally many messages"
+    );
     Cost { nodes: u64::from(nodes), messages, bytes, formula }
 }
 
-fn messages(picture: Option<PathBuf>) -> anyhow::Result<()> {
+fn print_message_costs(picture: Option<PathBuf>) -> anyhow::Result<()> {
     let sizes = [4, 7, 10, 31, 100];
-    let pbft = sizes.map(|n| cost::<Epochs<Pbft>>(n, 2 * u64::from(n) * (u64::from(n) - 1)));
-    let hotstuff = sizes.map(|n| cost::<Epochs<HotStuff>>(n, 2 * (u64::from(n) - 1) + 1));
+    let pbft = sizes.map(|n| measure_decision_cost::<Epochs<Pbft>>(n, 2 * u64::from(n) * (u64::from(n) - 1)));
+    let hotstuff = sizes.map(|n| measure_decision_cost::<Epochs<HotStuff>>(n, 2 * (u64::from(n) - 1) + 1));
     println!("| replicas | PBFT: messages | 2n(n-1) | bytes | HotStuff: messages | 2(n-1)+1 | bytes |");
     println!("| ---: | ---: | ---: | ---: | ---: | ---: | ---: |");
     for (pbft_cost, hotstuff_cost) in pbft.iter().zip(&hotstuff) {
@@ -218,7 +227,10 @@ fn messages(picture: Option<PathBuf>) -> anyhow::Result<()> {
 fn plot_costs(pbft: &[Cost], hotstuff: &[Cost]) -> String {
     let panel =
         |title: &str, decades: std::ops::RangeInclusive<i32>, read: fn(&Cost) -> (u64, u64)| {
-            let point = |cost: &Cost| (cost.nodes as f64, read(cost).0 as f64, read(cost).1 as f64);
+            let point = |cost: &Cost| {
+                let (measured, predicted) = read(cost);
+                Point { x: cost.nodes as f64, dot_y: measured as f64, line_y: predicted as f64 }
+            };
             let series = [("PBFT", -8.0, pbft), ("HotStuff", 22.0, hotstuff)].map(|(name, label_offset, costs)| {
                 Series { name: name.into(), label_offset, points: costs.iter().map(point).collect() }
             });

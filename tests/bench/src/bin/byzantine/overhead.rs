@@ -33,10 +33,10 @@ const UNSIGNED_FACTOR: u64 = 50;
 type Contender = fn(u64, Signing, u64) -> f64;
 
 const CONTENDERS: [Contender; 4] = [
-    per_second::<Raft<AllOn>>,
-    per_second::<Epochs<Hybrid<AllOn>>>,
-    per_second::<Epochs<Pbft<AllOn>>>,
-    per_second::<Epochs<HotStuff<AllOn>>>,
+    commands_per_second::<Raft<AllOn>>,
+    commands_per_second::<Epochs<Hybrid<AllOn>>>,
+    commands_per_second::<Epochs<Pbft<AllOn>>>,
+    commands_per_second::<Epochs<HotStuff<AllOn>>>,
 ];
 
 pub fn print(samples: usize, commands: u64) {
@@ -44,12 +44,12 @@ pub fn print(samples: usize, commands: u64) {
     println!("| ---: | --- | ---: | ---: | ---: | ---: | ---: |");
     for batch in [1, 64, 512] {
         for signing in SIGNINGS.into_iter().filter(|signing| batch > 1 || !signing.bundled) {
-            row(batch, signing, samples, commands);
+            print_row(batch, signing, samples, commands);
         }
     }
 }
 
-fn row(batch: u64, signing: Signing, samples: usize, commands: u64) {
+fn print_row(batch: u64, signing: Signing, samples: usize, commands: u64) {
     let sample_all = || CONTENDERS.map(|contender| contender(batch, signing, commands));
     let rounds: Vec<[f64; CONTENDERS.len()]> = (0..samples).map(|_| sample_all()).collect();
     let [raft, hybrid, pbft, hotstuff] =
@@ -62,17 +62,21 @@ fn row(batch: u64, signing: Signing, samples: usize, commands: u64) {
 }
 
 /// Returns the throughput in commands per second of thread CPU time.
-fn per_second<P: BenchProtocol>(batch: u64, signing: Signing, commands: u64) -> f64 {
+fn commands_per_second<P: BenchProtocol>(batch: u64, signing: Signing, commands: u64) -> f64 {
     let Signing { scheme, bundled, .. } = signing;
     let setup = Setup { nodes: 4, batch, bundled, scheme, checkpoint_interval: 128 };
     let mut cluster = Cluster::<P>::new(setup);
     let is_signed = P::SIGNED && scheme == Scheme::Real;
-    let rounded = (if is_signed { commands } else { commands * UNSIGNED_FACTOR }).div_ceil(batch).max(8) * batch;
-    cluster.run(rounded.div_ceil(8).next_multiple_of(batch));
-    let done = cluster.done;
+    let wanted_commands = if is_signed { commands } else { commands * UNSIGNED_FACTOR };
+    let measured_commands = wanted_commands.div_ceil(batch).max(8) * batch;
+
+    // Warm up with an eighth of the commands.
+    cluster.run(measured_commands.div_ceil(8).next_multiple_of(batch));
+
+    let completed_before = cluster.completed_requests;
     let start = cpu_nanos();
-    cluster.run(rounded);
+    cluster.run(measured_commands);
     let nanos = cpu_nanos() - start;
-    cluster.check();
-    (cluster.done - done) as f64 * 1e9 / nanos as f64
+    cluster.assert_replicas_agree();
+    (cluster.completed_requests - completed_before) as f64 * 1e9 / nanos as f64
 }

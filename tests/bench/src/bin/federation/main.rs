@@ -16,6 +16,7 @@ use quorumscope_federation::topology::Topology;
 use serde_json::{Value, json};
 
 use measure::detector::{self, Method};
+use measure::topology::SendRate;
 use measure::{scheduler, topology};
 
 /// Measure a federation's failure detector, scheduler or topologies
@@ -24,7 +25,7 @@ struct Options {
     #[command(subcommand)]
     measurement: Measurement,
     #[command(flatten)]
-    format: Format,
+    format: OutputFormat,
 }
 
 #[derive(clap::Subcommand)]
@@ -42,13 +43,13 @@ enum Measurement {
 }
 
 #[derive(Clone, Copy, clap::Args)]
-struct Format {
+struct OutputFormat {
     /// Print JSON, one value per line
     #[arg(long, global = true)]
     json: bool,
 }
 
-impl Format {
+impl OutputFormat {
     fn print_header(self, header: &str) {
         if !self.json {
             println!("{header}");
@@ -74,7 +75,7 @@ fn main() -> Result<()> {
     Ok(())
 }
 
-fn print_detector(format: Format) {
+fn print_detector(format: OutputFormat) {
     const HOURS: u64 = 48;
     format.print_header(&format!(
         "{:<32}allowed pause  time to detect  false verdicts in {HOURS} h  an hour  longer pauses an hour",
@@ -105,7 +106,7 @@ fn print_detector(format: Format) {
     }
 }
 
-fn print_scheduler(picture: Option<&Path>, format: Format) -> Result<()> {
+fn print_scheduler(picture: Option<&Path>, format: OutputFormat) -> Result<()> {
     const RUNS: usize = 21;
     format.print_header(&format!(
         "nodes  agents  placed  scheduler alone  in the state machine  slowest  (medians of {RUNS} runs)"
@@ -114,19 +115,19 @@ fn print_scheduler(picture: Option<&Path>, format: Format) -> Result<()> {
     for nodes in [100, 250, 500, 1_000, 2_000, 4_000] {
         let agents = 10 * nodes;
         let mut placed = usize::MAX;
-        let load = scheduler::Load::new(nodes, agents);
-        let mut sorted_ms = |place: fn(&mut scheduler::Load) -> usize| {
+        let workload = scheduler::Workload::new(nodes, agents);
+        let mut sorted_ms = |place: fn(&mut scheduler::Workload) -> usize| {
             let mut times = [(); RUNS].map(|()| {
-                let mut load = load.clone();
+                let mut workload = workload.clone();
                 let started = Instant::now();
-                placed = placed.min(place(&mut load));
+                placed = placed.min(place(&mut workload));
                 started.elapsed().as_secs_f64() * 1e3
             });
             times.sort_by(f64::total_cmp);
             times
         };
-        let scheduler_ms = sorted_ms(|load| load.schedule())[RUNS / 2];
-        let spawn_times = sorted_ms(scheduler::Load::spawn);
+        let scheduler_ms = sorted_ms(|workload| workload.schedule())[RUNS / 2];
+        let spawn_times = sorted_ms(scheduler::Workload::spawn);
         let state_machine_ms = spawn_times[RUNS / 2];
         let slowest = spawn_times[RUNS - 1];
         let json = json!({
@@ -150,7 +151,7 @@ fn print_scheduler(picture: Option<&Path>, format: Format) -> Result<()> {
     Ok(())
 }
 
-fn print_topology(format: Format) -> Result<()> {
+fn print_topology(format: OutputFormat) -> Result<()> {
     format.print_header(
         "topology       nodes  messages/s  bytes/s  busiest: messages/s  bytes/s   verdict    to all  confirmed",
     );
@@ -160,10 +161,11 @@ fn print_topology(format: Format) -> Result<()> {
     for ((topology, name), nodes) in [(mesh, 9), (hub, 49), (hub, 1_000), (gossip, 50), (gossip, 200), (gossip, 1_000)]
     {
         let metrics = topology::measure(nodes, topology).context("a run failed: report this as a bug")?;
-        let ms = |span: Option<TimeDelta>| span.map_or("-".into(), |span| format!("{} ms", span.0 / 1_000));
-        let [verdict, spread, confirmed] = [Some(metrics.verdict), metrics.spread, Some(metrics.confirmed)].map(ms);
-        let (messages, bytes) = metrics.mean;
-        let (peak_messages, peak_bytes) = metrics.busiest;
+        let format_ms = |span: Option<TimeDelta>| span.map_or("-".into(), |span| format!("{} ms", span.0 / 1_000));
+        let [verdict, spread_time, confirmed] =
+            [Some(metrics.verdict), metrics.spread, Some(metrics.confirmed)].map(format_ms);
+        let SendRate { messages, bytes } = metrics.mean;
+        let SendRate { messages: peak_messages, bytes: peak_bytes } = metrics.busiest;
         let cost = format!("{messages:>12}{bytes:>9}{peak_messages:>21}{peak_bytes:>9}");
         let json = json!({
             "topology": name,
@@ -171,10 +173,10 @@ fn print_topology(format: Format) -> Result<()> {
             "mean": { "messages_per_second": messages, "bytes_per_second": bytes },
             "busiest": { "messages_per_second": peak_messages, "bytes_per_second": peak_bytes },
             "verdict_ms": metrics.verdict.0 / 1_000,
-            "spread_ms": metrics.spread.map(|spread| spread.0 / 1_000),
+            "spread_ms": metrics.spread.map(|spread_time| spread_time.0 / 1_000),
             "confirmed_ms": metrics.confirmed.0 / 1_000,
         });
-        format.print_row(&json, &format!("{name:<14}{nodes:>6}{cost}{verdict:>10}{spread:>10}{confirmed:>11}"));
+        format.print_row(&json, &format!("{name:<14}{nodes:>6}{cost}{verdict:>10}{spread_time:>10}{confirmed:>11}"));
     }
     Ok(())
 }

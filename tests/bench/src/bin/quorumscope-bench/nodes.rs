@@ -46,11 +46,14 @@ impl Nodes {
                 for _ in 0..self.samples {
                     samples.push(1e9 / sample(ours, &setup(*nodes, 16, *batch), 0, commands)?);
                 }
-                let cost = median(&mut samples);
+                let nanos_per_commit = median(&mut samples);
                 if !self.json {
-                    println!("{nodes:>5} {batch:>5} {cost:>10.0} {:>18.1}", cost / f64::from(*nodes));
+                    println!(
+                        "{nodes:>5} {batch:>5} {nanos_per_commit:>10.0} {:>18.1}",
+                        nanos_per_commit / f64::from(*nodes)
+                    );
                 }
-                rows.push(json!({ "nodes": nodes, "batch": batch, "ns_per_commit": cost }));
+                rows.push(json!({ "nodes": nodes, "batch": batch, "ns_per_commit": nanos_per_commit }));
             }
         }
         if self.json {

@@ -45,10 +45,10 @@ impl Peers {
         if self.samples == 0 || self.commands == 0 || self.batches.contains(&0) {
             bail!("--samples, --commands and --batches must be at least 1");
         }
-        let chosen = |contender: &&Contender| {
+        let is_chosen = |contender: &&Contender| {
             self.only.is_empty() || self.only.iter().any(|part| contender.name.contains(part.as_str()))
         };
-        let contenders: Vec<&Contender> = CONTENDERS.iter().filter(chosen).collect();
+        let contenders: Vec<&Contender> = CONTENDERS.iter().filter(is_chosen).collect();
         if contenders.is_empty() {
             bail!("no contender matches --only");
         }
@@ -121,8 +121,8 @@ impl Peers {
 
 /// Returns the first speed divided by the fastest of the others, or `None` if there are no others.
 fn ratio(speeds: &[f64]) -> Option<f64> {
-    let (own, peers) = speeds.split_first()?;
-    peers.iter().copied().reduce(f64::max).map(|fastest| own / fastest)
+    let (our_speed, peers) = speeds.split_first()?;
+    peers.iter().copied().reduce(f64::max).map(|fastest| our_speed / fastest)
 }
 
 fn line(contenders: &[&Contender], row: &Row) -> String {

@@ -15,37 +15,40 @@ use rand_core::{Rng as _, SeedableRng as _};
 use rand_xoshiro::Xoshiro256PlusPlus;
 
 use super::CellResult;
-use super::trial::{CACHES, Trial};
+use super::trial::{CACHE_AGENTS, Trial};
 
-/// `FAULTS_SIZES` replaces them.
+/// The default disk sizes. The variable `FAULTS_SIZES` overrides them.
 const SIZES_MIB: [u64; 10] = [24, 29, 35, 41, 48, 57, 68, 80, 94, 110];
 
 /// A snapshot may free space. The client gives up after being rejected for this long.
 const REJECTION_TIMEOUT: Duration = Duration::from_millis(2_500);
 
 /// The helper process. It ends when its input closes, and its mounts end with it.
-struct Mounts(Child);
+struct TmpfsMounts {
+    helper: Child,
+}
 
-impl Mounts {
-    fn new(dirs: &[PathBuf], mib: u64) -> Option<Self> {
-        let script = format!(r#"for dir; do mount -t tmpfs -o size={mib}m none "$dir" || exit; done; echo; exec cat"#);
+impl TmpfsMounts {
+    fn new(dirs: &[PathBuf], disk_mib: u64) -> Option<Self> {
+        let script =
+            format!(r#"for dir; do mount -t tmpfs -o size={disk_mib}m none "$dir" || exit; done; echo; exec cat"#);
         let mut command = Command::new("unshare");
         command.args(["-rm", "sh", "-c", &script, "sh"]).args(dirs).stdin(Stdio::piped()).stdout(Stdio::piped());
-        let mut mounts = Self(command.spawn().ok()?);
-        let bytes_read = BufReader::new(mounts.0.stdout.take()?).read_line(&mut String::new()).ok()?;
+        let mut mounts = Self { helper: command.spawn().ok()? };
+        let bytes_read = BufReader::new(mounts.helper.stdout.take()?).read_line(&mut String::new()).ok()?;
         (bytes_read > 0).then_some(mounts)
     }
 
     /// Gives each node a disk.
-    fn under(cluster: &Cluster, mib: u64) -> Self {
+    fn for_cluster(cluster: &Cluster, disk_mib: u64) -> Self {
         let root = fs::canonicalize(&cluster.sandbox.dir).unwrap();
         let disks: Vec<_> = cluster.nodes().iter().map(|node| root.join(format!("disk-{node}"))).collect();
         for disk in &disks {
             fs::create_dir(disk).unwrap();
         }
-        let mounts = Self::new(&disks, mib).expect("`unshare -rm` can mount a tmpfs");
+        let mounts = Self::new(&disks, disk_mib).expect("`unshare -rm` can mount a tmpfs");
         for (node, disk) in cluster.nodes().into_iter().zip(disks) {
-            let data = PathBuf::from(format!("/proc/{}/root{}/data", mounts.0.id(), disk.display()));
+            let data = PathBuf::from(format!("/proc/{}/root{}/data", mounts.helper.id(), disk.display()));
             fs::create_dir(&data).unwrap();
             std::os::unix::fs::symlink(data, root.join(format!("cluster/n{node}/data"))).unwrap();
         }
@@ -53,23 +56,24 @@ impl Mounts {
     }
 }
 
-impl Drop for Mounts {
+impl Drop for TmpfsMounts {
     fn drop(&mut self) {
-        let _ = self.0.wait();
+        let _ = self.helper.wait();
     }
 }
 
 pub(super) fn can_mount() -> bool {
     let dir = tempfile::tempdir().unwrap();
-    Mounts::new(&[dir.path().into()], 1).is_some()
+    TmpfsMounts::new(&[dir.path().into()], 1).is_some()
 }
 
-pub(super) fn at_all_sizes(kind: &'static str) -> CellResult {
+pub(super) fn survive_at_all_sizes(kind: &'static str) -> CellResult {
     let sizes: Vec<u64> = match std::env::var("FAULTS_SIZES") {
         Ok(list) if !list.is_empty() => list.split(',').map(|size| size.parse().expect("a size in MiB")).collect(),
         _ => SIZES_MIB.into(),
     };
-    let (percentages, results): (Vec<_>, Vec<_>) = sizes.iter().map(|mib| survive(kind, *mib)).unzip();
+    let (percentages, results): (Vec<_>, Vec<_>) =
+        sizes.iter().map(|disk_mib| survive_full_disk(kind, *disk_mib)).unzip();
     let min_percent = percentages.iter().min().unwrap();
     let max_percent = percentages.iter().max().unwrap();
     let min_mib = sizes.iter().min().unwrap();
@@ -83,41 +87,42 @@ pub(super) fn at_all_sizes(kind: &'static str) -> CellResult {
 
 /// The cluster fills its disks, restarts and deletes. Then another program fills them. Returns the percentage of a
 /// disk that the values used.
-pub(super) fn survive(kind: &'static str, mib: u64) -> (u64, CellResult) {
+pub(super) fn survive_full_disk(kind: &'static str, disk_mib: u64) -> (u64, CellResult) {
     let mut mounts = None;
-    let mut trial = Trial::start(kind, |cluster| mounts = Some(Mounts::under(cluster, mib)));
+    let mut trial = Trial::start(kind, |cluster| mounts = Some(TmpfsMounts::for_cluster(cluster, disk_mib)));
     let nodes = trial.cluster.nodes();
-    let rejection = fill(&mut trial, mib);
-    let stored_bytes: u64 = trial.stored.values().map(|value| value.len() as u64).sum();
-    let percent = stored_bytes * 100 / (mib << 20);
-    let (_, line) = trial.await_log_message(&nodes, "the disk is nearly full");
-    restart(&mut trial);
-    trial.verify();
+    let rejection = write_until_rejected(&mut trial, disk_mib);
+    let stored_bytes: u64 = trial.acknowledged_values.values().map(|value| value.len() as u64).sum();
+    let percent = stored_bytes * 100 / (disk_mib << 20);
+    let (_, log_message) = trial.await_log_message(&nodes, "the disk is nearly full");
+    restart_all(&mut trial);
+    trial.verify_all_keys();
 
-    let keys = std::mem::take(&mut trial.stored).into_keys();
+    // Deletes work on a full disk, and free space for new writes.
+    let keys = std::mem::take(&mut trial.acknowledged_values).into_keys();
     let deletes: Vec<_> = if trial.has_keys() {
         // The key after the last one may exist too.
         let last_key = keys.max().expect("the disk took a value") + 1;
         (0..=last_key).map(|key| format!("DELETE /kv/k{key}")).collect()
     } else {
-        (1..=CACHES).map(|cache| format!("DELETE /federation/agents/cache-{cache}")).collect()
+        (1..=CACHE_AGENTS).map(|cache| format!("DELETE /federation/agents/cache-{cache}")).collect()
     };
     for request in deletes {
-        let reply = trial.cluster.retry(&request, "", "");
+        let reply = trial.cluster.retry_request(&request, "", "");
         assert!(matches!(reply.status, 200 | 404), "{reply:?}");
     }
-    await_fullness(&trial, false, || {});
-    trial.run_caches();
-    trial.write(3);
+    await_disk_full_metric(&trial, false, || {});
+    trial.start_caches();
+    trial.write_keys(3);
 
     // A node may free some space by a snapshot. The other program takes that too.
-    let fillers: Vec<_> = nodes.iter().map(|node| trial.data(*node).join("../filler")).collect();
+    let fillers: Vec<_> = nodes.iter().map(|node| trial.data_dir(*node).join("../filler")).collect();
     let fill_disks = || {
         for filler in &fillers {
             fill_disk(filler);
         }
     };
-    await_fullness(&trial, true, fill_disks);
+    await_disk_full_metric(&trial, true, fill_disks);
     let health = eventually("the health is critical", || {
         fill_disks();
         trial.health_status(1, "capacity").filter(|status| status == "critical")
@@ -125,40 +130,40 @@ pub(super) fn survive(kind: &'static str, mib: u64) -> (u64, CellResult) {
     trial.cluster.kill(&nodes);
     fill_disks();
     trial.cluster.start_all();
-    trial.verify();
+    trial.verify_all_keys();
     for filler in &fillers {
         fs::remove_file(filler).unwrap();
     }
-    trial.write(3);
-    trial.verify();
+    trial.write_keys(3);
+    trial.verify_all_keys();
 
-    let code = rejection.text("code").unwrap();
+    let code = rejection.string_field("code").unwrap();
     let deletes = if trial.has_keys() { "deletes" } else { "`agent delete`" };
     let client = format!("writes get {} `{code}`; reads and {deletes} work, and then writes do", rejection.status);
-    let operator = format!("`capacity` is {health}, and the log says \"{line}\"; all nodes start on full disks");
+    let operator = format!("`capacity` is {health}, and the log says \"{log_message}\"; all nodes start on full disks");
     drop(trial);
     (percent, CellResult { client, operator })
 }
 
 /// Writes incompressible values until the cluster keeps rejecting them. Returns the error.
-fn fill(trial: &mut Trial, mib: u64) -> Reply {
-    let mut rng = Xoshiro256PlusPlus::seed_from_u64(mib);
+fn write_until_rejected(trial: &mut Trial, disk_mib: u64) -> Reply {
+    let mut rng = Xoshiro256PlusPlus::seed_from_u64(disk_mib);
     let mut nodes = trial.cluster.nodes().into_iter().cycle();
     let mut node = 1;
     let length = if trial.has_keys() { 400_000 } else { 60_000 };
     for key in 0.. {
-        assert!(key * length < (mib as usize) << 20, "{} never rejects a write on {mib} MiB", trial.kind);
+        assert!(key * length < (disk_mib as usize) << 20, "{} never rejects a write on {disk_mib} MiB", trial.kind);
         let value = random_text(&mut rng, length);
-        let (request, body) = trial.request(key, Some(&value));
+        let (request, body) = trial.key_request(key, Some(&value));
         let mut rejected_since = None;
         let reply = eventually("a write is taken or rejected", || {
             trial.cluster.assert_alive();
-            let reply = trial.send(node, &request, &body);
+            let reply = trial.send_to_node(node, &request, &body);
             if reply.as_ref().is_some_and(|reply| reply.status == 200) {
                 return reply;
             }
             node = nodes.next()?;
-            let rejection = reply.filter(|reply| reply.text("code").as_deref() == Some("disk-full"))?;
+            let rejection = reply.filter(|reply| reply.string_field("code").as_deref() == Some("disk-full"))?;
             std::thread::sleep(Duration::from_millis(100));
             let rejected_for = rejected_since.get_or_insert_with(Instant::now).elapsed();
             if rejected_for > REJECTION_TIMEOUT { Some(rejection) } else { None }
@@ -166,7 +171,7 @@ fn fill(trial: &mut Trial, mib: u64) -> Reply {
         if reply.status != 200 {
             return reply;
         }
-        trial.stored.insert(key, value);
+        trial.acknowledged_values.insert(key, value);
     }
     unreachable!("the assertion ends the loop")
 }
@@ -183,17 +188,17 @@ fn random_text(rng: &mut Xoshiro256PlusPlus, length: usize) -> String {
     text
 }
 
-fn restart(trial: &mut Trial) {
+fn restart_all(trial: &mut Trial) {
     trial.cluster.kill(&trial.cluster.nodes());
     trial.cluster.start_all();
 }
 
 /// Waits until each node has reported that its disk is full, or that it is not.
-fn await_fullness(trial: &Trial, is_full: bool, meanwhile: impl Fn()) {
+fn await_disk_full_metric(trial: &Trial, is_full: bool, on_each_poll: impl Fn()) {
     for node in trial.cluster.nodes() {
         wait_until(&format!("{}: n{node} reports full = {is_full}", trial.kind), || {
-            meanwhile();
-            (trial.metric(node, "consensus_disk_full", "") > 0) == is_full
+            on_each_poll();
+            (trial.sum_series(node, "consensus_disk_full", "") > 0) == is_full
         });
     }
 }

@@ -17,10 +17,10 @@ const CLUSTER_KINDS: [&str; 7] = ["raft", "paxos", "pbft", "hotstuff", "hybrid",
 /// The kinds that have a row in the page. Each other kind behaves like one of these.
 const DOCUMENTED_KINDS: [&str; 3] = ["raft", "pbft", "federation"];
 
-type Cell = fn(&'static str) -> CellResult;
+type FaultTest = fn(&'static str) -> CellResult;
 
-const FAULTS: [(&str, Cell); 8] = [
-    ("full disk", full_disk::at_all_sizes),
+const FAULTS: [(&str, FaultTest); 8] = [
+    ("full disk", full_disk::survive_at_all_sizes),
     ("power loss", cells::power_loss),
     ("three days off", cells::three_days_off),
     ("clock jump", cells::clock_jump),
@@ -45,7 +45,7 @@ fn is_selected(variable: &str, name: &str) -> bool {
 }
 
 /// Replaces one cell of the page's table.
-fn with_cell(page: &str, kind: &str, column: usize, text: &str) -> String {
+fn replace_table_cell(page: &str, kind: &str, column: usize, text: &str) -> String {
     let row = page.lines().find(|line| line.starts_with(&format!("| {kind} |"))).expect("each kind has a row");
     let mut cells: Vec<_> = row.split('|').map(str::trim).collect();
     let text = text.replace('|', "/");
@@ -53,7 +53,7 @@ fn with_cell(page: &str, kind: &str, column: usize, text: &str) -> String {
     page.replacen(row, cells.join(" | ").trim(), 1)
 }
 
-fn page() -> std::path::PathBuf {
+fn page_path() -> std::path::PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/reference/faults.md")
 }
 
@@ -71,12 +71,12 @@ fn clusters_survive_fault_matrix() {
     );
     let cells = Mutex::new(cells.into_iter());
     let failures = Mutex::new(Vec::new());
-    let next = || cells.lock().unwrap().next();
-    let work = || {
-        while let Some((kind, column)) = next() {
-            let (fault, cell) = FAULTS[column];
+    let next_cell = || cells.lock().unwrap().next();
+    let run_cells = || {
+        while let Some((kind, column)) = next_cell() {
+            let (fault, run_fault_test) = FAULTS[column];
             let start = Instant::now();
-            let result = panic::catch_unwind(|| cell(kind));
+            let result = panic::catch_unwind(|| run_fault_test(kind));
             let text = match &result {
                 Ok(CellResult { client, operator }) => format!("**Client:** {client}. **Operator:** {operator}."),
                 Err(_) => "**The test failed.**".to_owned(),
@@ -87,13 +87,17 @@ fn clusters_survive_fault_matrix() {
                 failures.push((kind, fault));
             }
             if env::var_os("BLESS").is_some() && DOCUMENTED_KINDS.contains(&kind) {
-                fs::write(page(), with_cell(&fs::read_to_string(page()).unwrap(), kind, column, &text)).unwrap();
+                fs::write(
+                    page_path(),
+                    replace_table_cell(&fs::read_to_string(page_path()).unwrap(), kind, column, &text),
+                )
+                .unwrap();
             }
         }
     };
     thread::scope(|scope| {
         for _ in 0..WORKERS {
-            scope.spawn(work);
+            scope.spawn(run_cells);
         }
     });
     assert_eq!(failures.into_inner().unwrap(), []);
@@ -101,7 +105,7 @@ fn clusters_survive_fault_matrix() {
 
 #[test]
 fn documented_fault_matrix_is_complete_and_passing() {
-    let page = fs::read_to_string(page()).unwrap();
+    let page = fs::read_to_string(page_path()).unwrap();
     assert!(page.contains(&format!("| | {} |", FAULTS.map(|(fault, _)| fault).join(" | "))));
     for kind in DOCUMENTED_KINDS {
         let row = page.lines().find(|line| line.starts_with(&format!("| {kind} |"))).expect(kind);
@@ -122,7 +126,7 @@ fn keys_expire_after_restart_corrects_clocks() {
 #[test]
 fn raft_survives_full_filesystem() {
     if full_disk::can_mount() {
-        full_disk::survive("raft", 24);
+        full_disk::survive_full_disk("raft", 24);
     } else {
         quorumscope_testing::skip("`unshare -rm` cannot mount a tmpfs on this machine");
     }

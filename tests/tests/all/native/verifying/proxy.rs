@@ -52,11 +52,11 @@ type Reply = (u16, Vec<u8>);
 pub struct Proxy {
     pub url: String,
     /// The attack on each batch so far, and its number of operations.
-    pub performed: Mutex<BTreeMap<Signature, (Attack, usize)>>,
+    pub performed_attacks: Mutex<BTreeMap<Signature, (Attack, usize)>>,
     attacks: &'static [Attack],
-    n1: NodeConfig,
+    n1_config: NodeConfig,
     /// The last committed batch of each size, with its response.
-    recorded: Mutex<BTreeMap<usize, (SignedBatch, Reply)>>,
+    committed_batches: Mutex<BTreeMap<usize, (SignedBatch, Reply)>>,
 }
 
 impl Proxy {
@@ -64,8 +64,14 @@ impl Proxy {
     pub async fn start(cluster: &Cluster, attacks: &'static [Attack]) -> Arc<Self> {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url = format!("http://{}", listener.local_addr().unwrap());
-        let n1 = NodeConfig::load_with(cluster.sandbox.dir.join("cluster/n1/node.toml"), []).unwrap();
-        let proxy = Arc::new(Self { url, performed: Mutex::default(), attacks, n1, recorded: Mutex::default() });
+        let n1_config = NodeConfig::load_with(cluster.sandbox.dir.join("cluster/n1/node.toml"), []).unwrap();
+        let proxy = Arc::new(Self {
+            url,
+            performed_attacks: Mutex::default(),
+            attacks,
+            n1_config,
+            committed_batches: Mutex::default(),
+        });
         let shared = Arc::clone(&proxy);
         tokio::spawn(async move {
             while let Ok((stream, _)) = listener.accept().await {
@@ -76,7 +82,7 @@ impl Proxy {
     }
 
     pub fn upstream(&self) -> &str {
-        &self.n1.cluster.members[0].api
+        &self.n1_config.cluster.members[0].api
     }
 
     async fn serve(self: Arc<Self>, mut stream: BufReader<TcpStream>) -> Option<()> {
@@ -95,24 +101,26 @@ impl Proxy {
         if !matches!(batch.requests[0].payload, Payload::Command { .. }) {
             return self.forward(&batch).await;
         }
-        let size = batch.requests.len();
-        match self.attack_on(&batch) {
+        let batch_size = batch.requests.len();
+        match self.choose_attack(&batch) {
             Attack::AlterResults => {
                 let (_, body) = self.forward(&batch).await?;
-                let genuine = BatchResponse::decode(&body, size)?;
+                let genuine = BatchResponse::decode(&body, batch_size)?;
                 let pairs = batch.requests.iter().zip(genuine.executions);
-                let executions = pairs.map(|(request, execution)| invent(request, execution.index)).collect();
+                let executions = pairs.map(|(request, execution)| invent_execution(request, execution.index)).collect();
                 let altered = BatchResponse { executions, receipt: genuine.receipt };
                 Some((200, altered.encode().into()))
             }
-            Attack::SignAlone => Some(self.forge(&batch, &[1])),
-            Attack::Impersonate => Some(self.forge(&batch, &[1, 2])),
-            Attack::ReplayResponse => self.recorded.lock().unwrap().get(&size).map(|(_, reply)| reply.clone()),
+            Attack::SignAlone => Some(self.forge_response(&batch, &[1])),
+            Attack::Impersonate => Some(self.forge_response(&batch, &[1, 2])),
+            Attack::ReplayResponse => {
+                self.committed_batches.lock().unwrap().get(&batch_size).map(|(_, reply)| reply.clone())
+            }
             Attack::ReplayRequests => {
-                let earlier = self.recorded.lock().unwrap().clone();
+                let earlier_batches = self.committed_batches.lock().unwrap().clone();
                 self.forward(&batch).await;
-                for (old, _) in earlier.values() {
-                    self.forward(old).await;
+                for (earlier_batch, _) in earlier_batches.values() {
+                    self.forward(earlier_batch).await;
                 }
                 self.forward(&batch).await
             }
@@ -135,12 +143,12 @@ impl Proxy {
     }
 
     /// A retry meets the same attack.
-    fn attack_on(&self, batch: &SignedBatch) -> Attack {
-        let mut performed = self.performed.lock().unwrap();
+    fn choose_attack(&self, batch: &SignedBatch) -> Attack {
+        let mut performed_attacks = self.performed_attacks.lock().unwrap();
         // Batches of sets and of reads alternate. Each round starts one attack later, so that each attack meets both.
-        let round = performed.len() / self.attacks.len();
-        let attack = self.attacks[(performed.len() + round) % self.attacks.len()];
-        performed.entry(batch.signature).or_insert((attack, batch.requests.len())).0
+        let round = performed_attacks.len() / self.attacks.len();
+        let attack = self.attacks[(performed_attacks.len() + round) % self.attacks.len()];
+        performed_attacks.entry(batch.signature).or_insert((attack, batch.requests.len())).0
     }
 
     async fn forward(&self, batch: &SignedBatch) -> Option<Reply> {
@@ -148,23 +156,24 @@ impl Proxy {
         let response = connection.send(http::Request::post("/bft/requests"), batch.encode(), 1 << 20).await.ok()?;
         let reply = (response.status().as_u16(), response.body().to_vec());
         if response.status().is_success() {
-            self.recorded.lock().unwrap().insert(batch.requests.len(), (batch.clone(), reply.clone()));
+            self.committed_batches.lock().unwrap().insert(batch.requests.len(), (batch.clone(), reply.clone()));
         }
         Some(reply)
     }
 
-    fn forge(&self, batch: &SignedBatch, signers: &[u32]) -> Reply {
-        let executions = batch.requests.iter().map(|request| invent(request, LogIndex(9))).collect();
+    fn forge_response(&self, batch: &SignedBatch, signers: &[u32]) -> Reply {
+        let executions = batch.requests.iter().map(|request| invent_execution(request, LogIndex(9))).collect();
         let mut response = BatchResponse { executions, receipt: Receipt::default() };
-        let statement = receipt::statement(self.n1.cluster.id, &response.digest(&batch.hashes()));
-        let signature = Ed25519Signer::new(Identity::Node(NodeId(1)), self.n1.secret()).sign(&statement);
-        response.receipt.signatures = Certificate::from_signatures(signers.iter().map(|node| (NodeId(*node), signature)), 2);
+        let statement = receipt::statement(self.n1_config.cluster.id, &response.digest(&batch.hashes()));
+        let signature = Ed25519Signer::new(Identity::Node(NodeId(1)), self.n1_config.secret()).sign(&statement);
+        response.receipt.signatures =
+            Certificate::from_signatures(signers.iter().map(|node| (NodeId(*node), signature)), 2);
         (200, response.encode().into())
     }
 }
 
 /// A result of the right kind, with a value that nobody has written.
-fn invent(request: &Request, index: LogIndex) -> Execution {
+fn invent_execution(request: &Request, index: LogIndex) -> Execution {
     let is_read = matches!(&request.payload, Payload::Command { command, .. }
         if matches!(Operation::decode(command), Some(Operation::Read { .. })));
     let result = if is_read {

@@ -19,9 +19,10 @@ use quorumscope_federation::detector::{Detector, DetectorSettings, Phi, Probe};
 use quorumscope_federation::rules::Rules;
 use quorumscope_federation::topology::Timing;
 
+const SEED: u64 = 5;
 const NODES: usize = 9;
-const WATCHER: usize = 0;
-const WATCHED: usize = 1;
+const MONITOR: usize = 0;
+const MONITORED: usize = 1;
 /// The mean number of ticks between detection time trials.
 const TRIAL_TICKS: u64 = 2_000;
 
@@ -76,17 +77,17 @@ struct Episode {
 
 /// Episodes that start at random times.
 #[derive(Debug)]
-struct Episodes {
+struct EpisodeGenerator {
     rng: Rng,
     mean_gap: TimeDelta,
     length: fn(&mut Rng) -> TimeDelta,
     current: Episode,
 }
 
-impl Episodes {
+impl EpisodeGenerator {
     fn new(stream: u64, mean_gap_secs: u64, length: fn(&mut Rng) -> TimeDelta) -> Self {
         Self {
-            rng: Rng::new(5, stream),
+            rng: Rng::new(SEED, stream),
             mean_gap: TimeDelta::from_secs(mean_gap_secs),
             length,
             current: Default::default(),
@@ -94,7 +95,7 @@ impl Episodes {
     }
 
     /// Returns the episode in progress at `now`, if any.
-    fn at(&mut self, now: MonoTime) -> Option<Episode> {
+    fn active_at(&mut self, now: MonoTime) -> Option<Episode> {
         while self.current.end <= now {
             let start = self.current.end + self.rng.duration((TimeDelta(0), TimeDelta(2 * self.mean_gap.0)));
             let end = start + (self.length)(&mut self.rng);
@@ -114,16 +115,16 @@ fn pause_length(rng: &mut Rng) -> TimeDelta {
     TimeDelta(50_000 * 1_000_000_000_000 / (root * root)).min(TimeDelta::from_secs(10))
 }
 
-fn pauses() -> Episodes {
-    Episodes::new(2, 60, pause_length)
+fn pause_generator() -> EpisodeGenerator {
+    EpisodeGenerator::new(2, 60, pause_length)
 }
 
 /// Counts the pauses that last longer than `threshold`, in a run of this length.
-fn long_pauses(threshold: TimeDelta, length: TimeDelta) -> u64 {
-    let mut pauses = pauses();
+fn count_long_pauses(threshold: TimeDelta, length: TimeDelta) -> u64 {
+    let mut pauses = pause_generator();
     let mut count = 0;
     loop {
-        pauses.at(pauses.current.end);
+        pauses.active_at(pauses.current.end);
         let Episode { start, end, .. } = pauses.current;
         if start.0 >= length.0 {
             return count;
@@ -136,18 +137,18 @@ fn long_pauses(threshold: TimeDelta, length: TimeDelta) -> u64 {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Packet {
-    /// The monitored node's response reaches the watcher, directly or through a helper.
-    Response { direct: bool },
+    /// The monitored node's response reaches the monitor, directly or through a helper.
+    Response { is_direct: bool },
     /// A node's latest heartbeat counter for the monitored node reaches a peer, which may have to reply.
-    Counter { from: usize, to: usize, counter: u64, reply: bool },
+    Counter { from: usize, to: usize, counter: u64, needs_reply: bool },
 }
 
 #[derive(Debug)]
 struct Network {
     rng: Rng,
-    links: Vec<Episodes>,
-    uplink: Episodes,
-    pauses: Episodes,
+    links: Vec<EpisodeGenerator>,
+    uplink: EpisodeGenerator,
+    pauses: EpisodeGenerator,
     in_flight: BinaryHeap<Reverse<(MonoTime, Packet)>>,
 }
 
@@ -156,11 +157,11 @@ impl Network {
     fn arrival_time(&mut self, sent: MonoTime, path: &[usize]) -> Option<MonoTime> {
         let mut time = sent;
         for (&from, &to) in path.iter().zip(path.iter().skip(1)) {
-            let uplink_episode = self.uplink.at(sent);
+            let uplink_episode = self.uplink.active_at(sent);
             let link = from.min(to) * NODES + from.max(to);
-            let mut severity = self.links[link].at(sent).map_or(0, |episode| episode.severity);
+            let mut severity = self.links[link].active_at(sent).map_or(0, |episode| episode.severity);
             if let Some(episode) = uplink_episode
-                && (from == WATCHED || to == WATCHED)
+                && (from == MONITORED || to == MONITORED)
             {
                 severity = severity.max(episode.severity);
             }
@@ -168,8 +169,8 @@ impl Network {
                 return None;
             }
             time = time + self.rng.duration((TimeDelta(1_000), TimeDelta(3_000 + 400 * severity)));
-            if let Some(episode) = self.pauses.at(sent)
-                && to == WATCHED
+            if let Some(episode) = self.pauses.active_at(sent)
+                && to == MONITORED
             {
                 time = time.max(episode.end);
             }
@@ -185,22 +186,22 @@ impl Network {
 
     fn probe(&mut self, now: MonoTime, to: NodeId, probe: Probe) {
         let helper = to.0 as usize;
-        if probe == Probe::PingFor(id(WATCHED)) {
-            self.send(now, &[WATCHER, helper, WATCHED, helper, WATCHER], Packet::Response { direct: false });
+        if probe == Probe::PingFor(node_id(MONITORED)) {
+            self.send(now, &[MONITOR, helper, MONITORED, helper, MONITOR], Packet::Response { is_direct: false });
         } else {
-            self.send(now, &[WATCHER, WATCHED, WATCHER], Packet::Response { direct: true });
+            self.send(now, &[MONITOR, MONITORED, MONITOR], Packet::Response { is_direct: true });
         }
     }
 
     fn gossip(&mut self, now: MonoTime, from: usize, counters: &mut [u64; NODES]) {
-        if from == WATCHED {
-            if self.pauses.at(now).is_some() {
+        if from == MONITORED {
+            if self.pauses.active_at(now).is_some() {
                 return;
             }
             counters[from] += 1;
         }
         let to = (from + 1 + self.rng.below(NODES as u64 - 1) as usize) % NODES;
-        self.send(now, &[from, to], Packet::Counter { from, to, counter: counters[from], reply: true });
+        self.send(now, &[from, to], Packet::Counter { from, to, counter: counters[from], needs_reply: true });
     }
 
     /// Delivers all messages that arrive by `now`.
@@ -210,35 +211,35 @@ impl Network {
                 break;
             }
             self.in_flight.pop();
-            let direct = match packet {
-                Packet::Response { direct } => direct,
-                Packet::Counter { from, to, counter, reply } => {
+            let is_direct = match packet {
+                Packet::Response { is_direct } => is_direct,
+                Packet::Counter { from, to, counter, needs_reply } => {
                     let is_newer = counter > counters[to];
                     counters[to] = counters[to].max(counter);
-                    if reply {
+                    if needs_reply {
                         self.send(
                             time,
                             &[to, from],
-                            Packet::Counter { from: to, to: from, counter: counters[to], reply: false },
+                            Packet::Counter { from: to, to: from, counter: counters[to], needs_reply: false },
                         );
                     }
-                    if !is_newer || to != WATCHER {
+                    if !is_newer || to != MONITOR {
                         continue;
                     }
                     true
                 }
             };
-            let response = if direct {
+            let response = if is_direct {
                 Probe::Ack { origin: None, leased: true }
             } else {
-                Probe::AckFor { node: id(WATCHED), leased: true }
+                Probe::AckFor { node: node_id(MONITORED), leased: true }
             };
-            detector.receive(time, id(WATCHED), response, true);
+            detector.receive(time, node_id(MONITORED), response, true);
         }
     }
 }
 
-fn id(node: usize) -> NodeId {
+fn node_id(node: usize) -> NodeId {
     NodeId(node as u32)
 }
 
@@ -250,22 +251,26 @@ pub fn measure(method: Method, allowed_pause: TimeDelta, length: TimeDelta) -> P
     let history = if matches!(method, Method::Fixed | Method::FixedIndirect) { 0 } else { defaults.history };
     let helpers = if matches!(method, Method::FixedIndirect | Method::PhiIndirect) { defaults.helpers } else { 0 };
     let settings = DetectorSettings { allowed_pause, history, helpers, ..defaults };
-    let mut detector = Detector::new(id(WATCHER), settings, timing.lease, Rules::default(), MonoTime(0));
-    detector.watch(MonoTime(0), &[(id(WATCHED), LogIndex(1))], &(1..NODES).map(id).collect::<Vec<_>>());
+    let mut detector = Detector::new(node_id(MONITOR), settings, timing.lease, Rules::default(), MonoTime(0));
+    detector.watch(MonoTime(0), &[(node_id(MONITORED), LogIndex(1))], &(1..NODES).map(node_id).collect::<Vec<_>>());
     let mut network = Network {
-        rng: Rng::new(5, 0),
-        links: (0..NODES * NODES).map(|link| Episodes::new(10 + link as u64, 600, degradation_length)).collect(),
-        uplink: Episodes::new(1, 1_800, degradation_length),
-        pauses: pauses(),
+        rng: Rng::new(SEED, 0),
+        links: (0..NODES * NODES)
+            .map(|link| EpisodeGenerator::new(10 + link as u64, 600, degradation_length))
+            .collect(),
+        uplink: EpisodeGenerator::new(1, 1_800, degradation_length),
+        pauses: pause_generator(),
         in_flight: BinaryHeap::new(),
     };
+
     let uses_gossip = matches!(method, Method::PhiGossip | Method::HastyGossip(_));
     let tick = timing.tick_interval();
-    let mut trial_rng = Rng::new(5, 3);
+    let mut trial_rng = Rng::new(SEED, 3);
     let has_verdict = |detector: &Detector, now| match method {
         Method::HastyGossip(level) => detector.suspicion_levels(now).any(|(_, phi)| phi >= level),
         _ => detector.verdicts().next().is_some(),
     };
+
     let mut counters = [0; NODES];
     let mut had_verdict = false;
     let mut false_verdicts = 0;
@@ -307,7 +312,7 @@ pub fn measure(method: Method, allowed_pause: TimeDelta, length: TimeDelta) -> P
         }
     }
     let detection = TimeDelta(total_detection_micros / trial_count.max(1));
-    Point { detection, false_verdicts, long_pauses: long_pauses(detection, length) }
+    Point { detection, false_verdicts, long_pauses: count_long_pauses(detection, length) }
 }
 
 #[cfg(test)]
@@ -316,7 +321,7 @@ mod tests {
 
     #[test]
     fn fourfold_pause_is_eight_times_rarer() {
-        let count = |millis| long_pauses(TimeDelta::from_millis(millis), TimeDelta::from_secs(100 * 3_600));
+        let count = |millis| count_long_pauses(TimeDelta::from_millis(millis), TimeDelta::from_secs(100 * 3_600));
         assert!(
             (5_800..6_200).contains(&count(49)) && (650..850).contains(&count(200)),
             "{} {}",

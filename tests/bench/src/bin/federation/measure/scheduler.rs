@@ -14,12 +14,12 @@ use quorumscope_federation_lab::agents::named::{counter_spec, resources_for};
 
 /// Nodes of four sizes in three zones, and agents of three sizes. Each agent prefers a zone and a node with its data.
 #[derive(Clone, Debug)]
-pub struct Load {
+pub struct Workload {
     group: ClusterGroup,
     specs: Vec<Spec>,
 }
 
-impl Load {
+impl Workload {
     /// Creates a cluster whose nodes are all up. Ten agents per node use about half of its capacity.
     #[must_use]
     pub fn new(nodes: u32, agents: u32) -> Self {
@@ -37,11 +37,12 @@ impl Load {
         for node in 1..=nodes {
             apply(&mut group, Some(Command::Up(NodeId(node), ProcessId::default())));
         }
-        let mut below = |bound: u32| rng.below(bound.into()) as u32;
+
+        let mut random_below = |bound: u32| rng.below(bound.into()) as u32;
         let spec = |number| Spec {
-            need: resources_for(1 + below(3)),
-            zone: Some(Zone(below(3))),
-            data: vec![NodeId(1 + below(nodes))],
+            need: resources_for(1 + random_below(3)),
+            zone: Some(Zone(random_below(3))),
+            data: vec![NodeId(1 + random_below(nodes))],
             ..counter_spec(number)
         };
         Self { group, specs: (0..agents).map(spec).collect() }
@@ -50,12 +51,12 @@ impl Load {
     /// Places all agents using only the scheduler. Returns the number placed.
     #[must_use]
     pub fn schedule(&self) -> usize {
-        let mut board = self.group.state().build_scheduler(Rules::default());
+        let mut scheduler = self.group.state().build_scheduler(Rules::default());
         let mut placed = 0;
         for spec in &self.specs {
             let demand = Demand { need: spec.need, zone: spec.zone, data: &spec.data, ..Demand::default() };
-            if let Some((node, _)) = board.choose(&demand) {
-                board.reserve(node, spec.need);
+            if let Some((node, _)) = scheduler.choose(&demand) {
+                scheduler.reserve(node, spec.need);
                 placed += 1;
             }
         }
@@ -78,31 +79,32 @@ impl Load {
 #[must_use]
 pub fn render_chart(rows: &[(u32, [f64; 2])]) -> String {
     const TITLE: &str = "Milliseconds to place all agents, with ten agents per node";
-    let decades = || rows.iter().flat_map(|(_, times)| times).map(|ms| ms.max(0.001).log10());
-    let low = decades().fold(0.0, f64::min).floor();
-    let high = decades().fold(2.0, f64::max).ceil();
+    let log_times = || rows.iter().flat_map(|(_, times)| times).map(|ms| ms.max(0.001).log10());
+    let lowest_decade = log_times().fold(0.0, f64::min).floor();
+    let highest_decade = log_times().fold(2.0, f64::max).ceil();
     let x = |agents: u32| 56.0 + 440.0 * (f64::from(agents).log10() - 2.9) / 1.8;
-    let y = |ms: f64| 280.0 - 240.0 * (ms.max(0.001).log10() - low) / (high - low);
-    let text = |x: f64, y: f64, anchor: &str, fill: &str, words: &dyn Display| {
-        format!(r#"<text x="{x:.1}" y="{y:.1}" text-anchor="{anchor}" fill="{fill}">{words}</text>"#)
+    let y = |ms: f64| 280.0 - 240.0 * (ms.max(0.001).log10() - lowest_decade) / (highest_decade - lowest_decade);
+    let svg_text = |x: f64, y: f64, anchor: &str, fill: &str, content: &dyn Display| {
+        format!(r#"<text x="{x:.1}" y="{y:.1}" text-anchor="{anchor}" fill="{fill}">{content}</text>"#)
     };
+
     let mut parts = vec![
         format!(r#"<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 520 340" role="img" aria-label="{TITLE}">"#),
         r#"<style>text{font:12px sans-serif}</style><rect width="520" height="340" fill="white"/>"#.into(),
-        text(56.0, 28.0, "start", "#444", &TITLE),
-        text(276.0, 318.0, "middle", "#444", &"agents"),
+        svg_text(56.0, 28.0, "start", "#444", &TITLE),
+        svg_text(276.0, 318.0, "middle", "#444", &"agents"),
     ];
-    for ms in (low as i32..=high as i32).map(|decade| 10_f64.powi(decade)) {
+    for ms in (lowest_decade as i32..=highest_decade as i32).map(|decade| 10_f64.powi(decade)) {
         parts.push(format!(r##"<path stroke="#ddd" d="M56 {:.1}h440"/>"##, y(ms)));
-        parts.push(text(50.0, y(ms) + 4.0, "end", "#444", &ms));
+        parts.push(svg_text(50.0, y(ms) + 4.0, "end", "#444", &ms));
     }
-    parts.extend(rows.iter().map(|(agents, _)| text(x(*agents), 298.0, "middle", "#444", agents)));
-    for (line, name, colour) in [(0, "in the state machine", "#b4451f"), (1, "scheduler alone", "#1f6fb4")] {
-        let dots = || rows.iter().map(|(agents, times)| (x(*agents), y(times[line])));
+    parts.extend(rows.iter().map(|(agents, _)| svg_text(x(*agents), 298.0, "middle", "#444", agents)));
+    for (series, name, colour) in [(0, "in the state machine", "#b4451f"), (1, "scheduler alone", "#1f6fb4")] {
+        let dots = || rows.iter().map(|(agents, times)| (x(*agents), y(times[series])));
         let points: Vec<String> = dots().map(|(x, y)| format!("{x:.1},{y:.1}")).collect();
         parts.push(format!(r#"<polyline fill="none" stroke="{colour}" points="{}"/>"#, points.join(" ")));
         parts.extend(dots().map(|(x, y)| format!(r#"<circle cx="{x:.1}" cy="{y:.1}" r="3.5" fill="{colour}"/>"#)));
-        parts.push(text(66.0, 58.0 + 16.0 * line as f64, "start", colour, &name));
+        parts.push(svg_text(66.0, 58.0 + 16.0 * series as f64, "start", colour, &name));
     }
     parts.push(r##"<rect fill="none" stroke="#888" x="56" y="40" width="440" height="240"/></svg>"##.into());
     parts.join("\n") + "\n"
@@ -117,7 +119,7 @@ fn apply(group: &mut ClusterGroup, command: Option<Command>) {
 mod tests {
     #[test]
     fn schedule_and_spawn_place_every_agent() {
-        let mut load = super::Load::new(110, 1_100);
+        let mut load = super::Workload::new(110, 1_100);
         assert_eq!((load.schedule(), load.spawn()), (1_100, 1_100));
     }
 

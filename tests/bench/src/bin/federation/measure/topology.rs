@@ -14,17 +14,24 @@ use quorumscope_federation_lab::agents::{Options, Script, TimelineEntry, named, 
 use quorumscope_federation_lab::sim::FOREVER;
 
 /// The start of the measurement, by which time the cluster has settled.
-const COUNT_FROM: Time = Time(8_000_000);
+const MEASURE_FROM: Time = Time(8_000_000);
 /// The duration of the measurement. The crash follows immediately.
-const COUNT_SECS: u64 = 5;
+const MEASURE_SECS: u64 = 5;
+
+/// The traffic that one node sends per second.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct SendRate {
+    pub messages: u64,
+    pub bytes: u64,
+}
 
 /// The results of one run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Metrics {
     /// The mean number of messages and bytes that a node sends per second without faults, excluding transport headers.
-    pub mean: (u64, u64),
+    pub mean: SendRate,
     /// The same for the busiest node.
-    pub busiest: (u64, u64),
+    pub busiest: SendRate,
     /// The time from the crash to the first verdict.
     pub verdict: TimeDelta,
     /// The time from the first verdict until all other nodes have it. `None` if some node never gets it.
@@ -37,7 +44,7 @@ pub struct Metrics {
 #[must_use]
 pub fn measure(nodes: u32, topology: Topology) -> Option<Metrics> {
     let victim = NodeId(nodes);
-    let crash = COUNT_FROM + TimeDelta::from_secs(COUNT_SECS);
+    let crash = MEASURE_FROM + TimeDelta::from_secs(MEASURE_SECS);
     let script = Script {
         founders: (0..nodes).map(|index| (Zone(index % 3), named::resources_for(1))).collect(),
         topology: Some(topology),
@@ -48,7 +55,7 @@ pub fn measure(nodes: u32, topology: Topology) -> Option<Metrics> {
         ..named::fault_free()
     };
     let options = Options { timeline: true, ..Options::default() };
-    let (report, sent) = run_metered(&script, &options, COUNT_FROM..crash);
+    let (report, sent_by_node) = run_metered(&script, &options, MEASURE_FROM..crash);
     if report.violation.is_some() {
         return None;
     }
@@ -56,29 +63,30 @@ pub fn measure(nodes: u32, topology: Topology) -> Option<Metrics> {
     let mut informed_nodes = BTreeSet::new();
     let mut verdict_times = Vec::new();
     let mut confirmed = None;
-    for (time, line) in &report.timeline {
-        if let TimelineEntry::Node(node, Event::Detected(verdict) | Event::Gossiped(verdict)) = line {
+    for (time, entry) in &report.timeline {
+        if let TimelineEntry::Node(node, Event::Detected(verdict) | Event::Gossiped(verdict)) = entry {
             if verdict.node == victim && informed_nodes.insert(*node) {
                 verdict_times.push(*time);
             }
-        } else if *line == TimelineEntry::Decided(Decision::Confirmed(victim)) {
+        } else if *entry == TimelineEntry::Decided(Decision::Confirmed(victim)) {
             confirmed = Some(*time);
         }
     }
-    let first = *verdict_times.first()?;
-    let last = *verdict_times.last()?;
-    let rate = |(messages, bytes): (u64, u64), nodes: u32| {
-        let share = |sum: u64| (2 * sum / (COUNT_SECS * u64::from(nodes))).div_ceil(2);
-        (share(messages), share(bytes))
+
+    let first_verdict_time = *verdict_times.first()?;
+    let last_verdict_time = *verdict_times.last()?;
+    let rate_per_node = |(messages, bytes): (u64, u64), nodes: u32| {
+        let rounded_rate = |sum: u64| (2 * sum / (MEASURE_SECS * u64::from(nodes))).div_ceil(2);
+        SendRate { messages: rounded_rate(messages), bytes: rounded_rate(bytes) }
     };
-    let total_messages: u64 = sent.iter().map(|(messages, _)| messages).sum();
-    let total_bytes: u64 = sent.iter().map(|(_, bytes)| bytes).sum();
+    let total_messages: u64 = sent_by_node.iter().map(|(messages, _)| messages).sum();
+    let total_bytes: u64 = sent_by_node.iter().map(|(_, bytes)| bytes).sum();
     let has_reached_all = verdict_times.len() + 1 == nodes as usize;
     Some(Metrics {
-        mean: rate((total_messages, total_bytes), nodes),
-        busiest: rate(*sent.iter().max()?, 1),
-        verdict: first - crash,
-        spread: if has_reached_all { Some(last - first) } else { None },
+        mean: rate_per_node((total_messages, total_bytes), nodes),
+        busiest: rate_per_node(*sent_by_node.iter().max()?, 1),
+        verdict: first_verdict_time - crash,
+        spread: if has_reached_all { Some(last_verdict_time - first_verdict_time) } else { None },
         confirmed: confirmed? - crash,
     })
 }
@@ -91,6 +99,6 @@ mod tests {
     fn gossip_spreads_verdict_with_lower_peak_load() {
         let [hub, gossip] = [Topology::HubAndSpoke, Topology::Gossip].map(|topology| measure(50, topology).unwrap());
         assert!(gossip.spread.is_some() && hub.spread.is_none(), "{hub:?} {gossip:?}");
-        assert!(gossip.busiest.0 < hub.busiest.0, "{hub:?} {gossip:?}");
+        assert!(gossip.busiest.messages < hub.busiest.messages, "{hub:?} {gossip:?}");
     }
 }
