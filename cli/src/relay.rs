@@ -79,7 +79,11 @@ async fn serve(arguments: &Arguments) -> Result<(), Failure> {
     let settings =
         Settings { listen: arguments.listen, page, allowed_hosts: arguments.allow_host.clone(), rooms: Vec::new() };
     let relay = Relay::bind(settings).await.map_err(|error| Failure::environment(error.to_string()))?;
-    println!("relay         {}://{}", if tls.is_some() { "https" } else { "http" }, serve::reachable_address(relay.address()));
+    println!(
+        "relay         {}://{}",
+        if tls.is_some() { "https" } else { "http" },
+        serve::reachable_address(relay.address())
+    );
     println!("Pass this address to `quorumscope serve --relay`. Stop with Ctrl-C.");
     let result = relay.with_switch(switch).run_with(tls, shutdown_signal()).await;
     result.map_err(|error| Failure::environment(error.to_string()))

@@ -13,8 +13,8 @@ pub use quorumscope_raft as raft;
 /// The hybrid protocol, which switches to PBFT under attack. [`quorumscope_hybrid`] describes the protocol.
 pub mod hybrid {
     pub use quorumscope_hybrid::{
-        Config, Event, HardState, Hybrid, Message, InnerEvent, Phase, ReplicaStatus, Settings, StopReason, alarm_statement, event,
-        history, era_root_checkpoint, rounds, threat,
+        Config, Event, HardState, Hybrid, InnerEvent, Message, Phase, ReplicaStatus, Settings, StopReason,
+        alarm_statement, era_root_checkpoint, event, history, rounds, threat,
     };
 }
 

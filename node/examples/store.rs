@@ -101,7 +101,10 @@ impl BenchmarkLog {
     fn create(dir: &Path) -> Result<Self> {
         let identity = Identity { cluster: 1, node: NodeId(1), key: [0; 32], protocol: "raft".into() };
         let settings = DiskSettings::new(dir, identity);
-        DiskStore::<HardState>::init(&settings, &DiskImage::formatted(1, NodeId(1), Membership::from_voters(vec![NodeId(1)])))?;
+        DiskStore::<HardState>::init(
+            &settings,
+            &DiskImage::formatted(1, NodeId(1), Membership::from_voters(vec![NodeId(1)])),
+        )?;
         let mut store = DiskStore::new(settings.clone());
         store.open()?;
         Ok(Self { settings, store, last_index: LogIndex::ZERO })

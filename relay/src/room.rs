@@ -180,7 +180,11 @@ impl Room {
             Role::Host => {
                 state.host = None;
                 for PendingCommand { controller, number } in std::mem::take(&mut state.pending_commands).into_values() {
-                    state.send_done(controller, number, Some(ErrorCode::NoHost.with_message("the host has left the room")));
+                    state.send_done(
+                        controller,
+                        number,
+                        Some(ErrorCode::NoHost.with_message("the host has left the room")),
+                    );
                 }
             }
             Role::Observer | Role::Controller => {

@@ -189,10 +189,14 @@ fn start(task: Task) -> Result<ExitCode> {
         Task::Install(install) => install.run()?,
         Task::Dist => dist::build()?,
         Task::EmbedMatrix { names } => package::test_embed_matrix(&names)?,
-        Task::BenchEvents { seeds, rounds, against: Some(commit) } => events::compare_with_commit(&commit, seeds, rounds)?,
+        Task::BenchEvents { seeds, rounds, against: Some(commit) } => {
+            events::compare_with_commit(&commit, seeds, rounds)?
+        }
         Task::BenchEvents { seeds, rounds, against: None } => events::run(seeds, rounds)?,
         Task::BenchLoad { against, rounds } => load::compare_with_commit(&against, rounds)?,
-        Task::BenchRecording { arguments } => native::run_script("node/recording.mjs", &arguments, native::release_binary)?,
+        Task::BenchRecording { arguments } => {
+            native::run_script("node/recording.mjs", &arguments, native::release_binary)?
+        }
         Task::BenchPeers { arguments } => peers::bench_native(&arguments)?,
         Task::BenchPeersWasm { rounds } => peers::bench_wasm(rounds)?,
         Task::BenchNode { arguments } => native::run_bench("bench-node", &arguments)?,

@@ -89,7 +89,9 @@ pub(super) fn make_report(
     let is_targeted =
         !search_plan.rules_off.is_empty() || search_plan.search.liars.is_some() || search_plan.property.is_some();
     let required_counters = match search_plan.profile {
-        Some(profile) if is_whole_sweep && is_large_enough && !is_targeted => profile.required_counters(search_plan.protocol),
+        Some(profile) if is_whole_sweep && is_large_enough && !is_targeted => {
+            profile.required_counters(search_plan.protocol)
+        }
         _ => Vec::new(),
     };
 

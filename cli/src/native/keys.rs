@@ -224,11 +224,13 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
             Output::new(json!({ "configs": configs }), text)
         }
         Command::AddNode { dir, host, zone, region } => {
-            let file = keys::add_node(dir, host.as_deref(), zone.as_deref(), region.as_deref()).map_err(keys_failure)?;
+            let file =
+                keys::add_node(dir, host.as_deref(), zone.as_deref(), region.as_deref()).map_err(keys_failure)?;
             Output::new(json!({ "config": file.to_string_lossy() }), next_steps(dir, &file)?)
         }
         Command::Credential(Permissions { dir, subject, allow, prefix, expires }) => {
-            let credential = keys::issue_credential(dir, subject, allow, prefix, *expires).map_err(keys_failure)?.to_text();
+            let credential =
+                keys::issue_credential(dir, subject, allow, prefix, *expires).map_err(keys_failure)?.to_text();
             Output::new(json!({ "credential": credential }), credential)
         }
         Command::Token(Permissions { dir, subject, allow, prefix, expires }) => {

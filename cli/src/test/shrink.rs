@@ -54,7 +54,11 @@ pub fn shrink(arguments: &Arguments, runner: &Runner<'_>, run: &FinishedRun, fin
             return TrialOutcome::Stop;
         }
         let Some((at, run)) = try_reproduce(candidate, FaultSource::Replay) else { return TrialOutcome::Passes };
-        bar.set_message(format!("shrinking: {} requests, {} faults", candidate.request_count(), candidate.fault_count()));
+        bar.set_message(format!(
+            "shrinking: {} requests, {} faults",
+            candidate.request_count(),
+            candidate.fault_count()
+        ));
         last_digest = run.digest();
         TrialOutcome::Fails(at)
     });

@@ -188,7 +188,8 @@ impl<R: Rules> Protocol for Pbft<R> {
     fn recover(config: &Config<R>, node: NodeId, image: &DiskImage<HardState>, _seed: u64, now: Now) -> Self {
         let settings = &config.settings;
         // The stored membership takes precedence over the settings.
-        let members = image.initial_members().cloned().unwrap_or_else(|| Membership::from_voters(settings.voters.clone()));
+        let members =
+            image.initial_members().cloned().unwrap_or_else(|| Membership::from_voters(settings.voters.clone()));
         let quorum = ByzantineQuorum::new(&members.voters, !config.rules.on(Rule::PbftQuorum));
         let speaks = image.format.is_some() && quorum.is_voter(node);
         let signer = if speaks { config.signers.signer(node) } else { None };

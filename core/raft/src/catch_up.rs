@@ -63,7 +63,8 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
 
         // The snapshot takes the place of the entries that the leader no longer has (§7).
         explain!(out, "catch-up.snapshot", true, [follower, next, index]);
-        progress.flow.mode = Mode::Snapshot(Box::new(OutgoingSnapshot { snapshot, window: SendWindow::starting_at(0) }));
+        progress.flow.mode =
+            Mode::Snapshot(Box::new(OutgoingSnapshot { snapshot, window: SendWindow::starting_at(0) }));
         out.note(|| match &progress.flow.edge {
             None => Event::SnapshotTransferStarted { follower, next, base, index, bytes },
             Some(edge) => Event::ProjectionSent { edge: edge.node, index, bytes },

@@ -241,8 +241,15 @@ fn pbft_salvage_continues_below_unreached_checkpoint() {
 
 #[test]
 fn paxos_salvage_includes_votes_up_to_gap() {
-    let mut image = DiskImage::<paxos::HardState>::formatted(1, node_id(1), Membership::from_voters(vec![node_id(1), node_id(2), node_id(3)]));
-    assert_eq!(Salvage::from_paxos(&image, &[]).check_lost(node_id(1), &[node_id(2), node_id(3)]), Err(RetireError::Empty));
+    let mut image = DiskImage::<paxos::HardState>::formatted(
+        1,
+        node_id(1),
+        Membership::from_voters(vec![node_id(1), node_id(2), node_id(3)]),
+    );
+    assert_eq!(
+        Salvage::from_paxos(&image, &[]).check_lost(node_id(1), &[node_id(2), node_id(3)]),
+        Err(RetireError::Empty)
+    );
     image.log.push(Arc::new(entry(1, 1)));
     for index in [3, 2, 5] {
         image.hard.accepted.push(paxos::Vote { ballot: paxos::Ballot::default(), value: Arc::new(entry(index, 1)) });
@@ -257,7 +264,11 @@ fn paxos_salvage_includes_votes_up_to_gap() {
 #[test]
 fn paxos_salvage_prefers_highest_ballot_of_all_survivors() {
     let survivor = |node, votes: &[(u64, u64)]| {
-        let mut image = DiskImage::<paxos::HardState>::formatted(1, node_id(node), Membership::from_voters((1..=5).map(node_id).collect()));
+        let mut image = DiskImage::<paxos::HardState>::formatted(
+            1,
+            node_id(node),
+            Membership::from_voters((1..=5).map(node_id).collect()),
+        );
         for (index, round) in votes {
             let ballot = paxos::Ballot { round: Term(*round), node: node_id(1) };
             let value = Arc::new(Entry { term: ballot.round, ..entry(*index, 1) });

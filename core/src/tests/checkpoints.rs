@@ -347,7 +347,8 @@ fn snapshot_that_does_not_fit_blocks_no_switch() {
     for node in [2, 3].repeat(6) {
         cluster.step(node_id(node), Input::Forged { from: node_id(4) });
     }
-    cluster.wait_for(1_000, |cluster| cluster.honest_replicas().all(|node| node.protocol().phase() == hybrid::Phase::Bft));
+    cluster
+        .wait_for(1_000, |cluster| cluster.honest_replicas().all(|node| node.protocol().phase() == hybrid::Phase::Bft));
     write_keys(&mut cluster, 11..12);
     assert_eq!(stored_snapshot_index(&cluster), LogIndex::ZERO);
     for node in 1..=2 {

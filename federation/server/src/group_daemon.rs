@@ -5,7 +5,7 @@ use quorumscope_node::os::entropy::random_seed;
 use quorumscope_node::runtime::{NodeError, RunningNode};
 use quorumscope_node::setup::backup::groups::GroupsBackup;
 use quorumscope_node::setup::config::NodeConfig;
-use quorumscope_server::daemon::{check_backup, check_needs_no_backup, wait_for_failure, span_queue};
+use quorumscope_server::daemon::{check_backup, check_needs_no_backup, span_queue, wait_for_failure};
 use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 

@@ -180,7 +180,11 @@ fn smaller_configuration_commits_already_replicated_entries() {
     append_and_sync(&mut oracle, NodeId(1), Term(1), LogIndex(1), &[1, 1]);
     assert_eq!(oracle.take_unreported(), []);
     assert_eq!(
-        oracle.on_configuration(Term(1), &Membership::from_voters(vec![NodeId(1)]), &Log::new(&log_with_terms(&[1, 1]))),
+        oracle.on_configuration(
+            Term(1),
+            &Membership::from_voters(vec![NodeId(1)]),
+            &Log::new(&log_with_terms(&[1, 1]))
+        ),
         []
     );
     assert_eq!(oracle.take_unreported(), indexed_terms(&[1, 1]));

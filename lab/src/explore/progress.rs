@@ -118,7 +118,9 @@ impl ProgressMonitor {
             return;
         }
 
-        let Some(violation) = period.check(run.leader(), run.simulation().history(), run.simulation().pending_request_count()) else {
+        let Some(violation) =
+            period.check(run.leader(), run.simulation().history(), run.simulation().pending_request_count())
+        else {
             return;
         };
         if HAS_RECOVERY_CHECKS && violation.property != CLIENT_REQUEST && self.postpone_liveness(run, period) {

@@ -36,7 +36,8 @@ pub fn replay_node_state(
     let (command, is_session_preopened) = first_command(&entries)?;
     // A session without an opening entry has been open since the start of the run. A signed read has no session.
     let open_sessions = if is_session_preopened { view.clients.keys().copied().max() } else { None };
-    let mut sessions = MachineSetup { kind: command.kind()?, open_sessions, ..MachineSetup::default() }.initial_machine();
+    let mut sessions =
+        MachineSetup { kind: command.kind()?, open_sessions, ..MachineSetup::default() }.initial_machine();
     replay(&mut sessions, &entries);
     if let Some(edge) = view.members_at(node).edge(id) {
         sessions = sessions.project(&edge.ranges);

@@ -46,7 +46,8 @@ impl FactContext<'_> {
     pub(super) fn check_convicted(&self, culprits: &[Selector]) -> Result<(), UnmetReason> {
         let culprits = small_sort::distinct(self.resolve_nodes(culprits)?);
         for (node, state) in self.live_honest_members()? {
-            let convicted = small_sort::distinct(state.machine.convictions().iter().map(|conviction| conviction.culprit));
+            let convicted =
+                small_sort::distinct(state.machine.convictions().iter().map(|conviction| conviction.culprit));
             if convicted != culprits {
                 let names = if convicted.is_empty() { "nobody".into() } else { text::format_nodes(&convicted) };
                 return Err(format!("{node} has convicted {names}").into());

@@ -297,7 +297,9 @@ impl FactContext<'_> {
         }
         match property {
             None => Ok(()),
-            Some(CLIENT_REQUEST) if self.is_past_liveness_deadline() && self.simulation.pending_request_count() > 0 => Ok(()),
+            Some(CLIENT_REQUEST) if self.is_past_liveness_deadline() && self.simulation.pending_request_count() > 0 => {
+                Ok(())
+            }
             Some(LIVENESS | CLIENT_REQUEST) => {
                 self.check_live().map_err(|reason| UnmetReason::unchecked(&reason.into_message()))
             }
@@ -439,7 +441,11 @@ impl FactContext<'_> {
     }
 
     fn violation_in_period(&self, period: FaultFreePeriod) -> Option<Violation> {
-        period.check(select::leader(self.simulation), self.simulation.history(), self.simulation.pending_request_count())
+        period.check(
+            select::leader(self.simulation),
+            self.simulation.history(),
+            self.simulation.pending_request_count(),
+        )
     }
 }
 

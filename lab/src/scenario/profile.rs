@@ -289,7 +289,9 @@ impl FaultPlan {
             edges: if_supported(Feature::Edges, self.edges),
             zones: self.zones && protocol.supports(Feature::Zones),
             transfers: if_supported(Feature::Transfers, self.transfers),
-            reads: self.reads.map(|consistency| consistency.filter(|consistency| protocol.supports_reads(*consistency))),
+            reads: self
+                .reads
+                .map(|consistency| consistency.filter(|consistency| protocol.supports_reads(*consistency))),
             classes: if protocol.supports(Feature::EarlyAcks) { self.classes } else { [DurabilityClass::Critical; 4] },
             ..self.clone()
         }

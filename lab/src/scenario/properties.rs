@@ -33,7 +33,8 @@ pub fn slug(property: &str) -> String {
 /// The property with this name.
 #[must_use]
 pub fn named(word: &str) -> Option<&'static str> {
-    property::find_by_name(word).or_else(|| SIMULATOR_CONTRACTS.into_iter().find(|contract| slug(contract) == slug(word)))
+    property::find_by_name(word)
+        .or_else(|| SIMULATOR_CONTRACTS.into_iter().find(|contract| slug(contract) == slug(word)))
 }
 
 #[cfg(test)]

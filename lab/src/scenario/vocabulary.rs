@@ -53,7 +53,8 @@ pub(super) fn check_message_kind(protocol: ProtocolName, word: &str) -> Result<(
 
 pub(super) fn check_attack(protocol: ProtocolName, word: &str) -> Result<(), ScenarioError> {
     let (name, _) = Attack::split_delay(word)?;
-    find_word(protocol, "attack", name, |protocol| Attack::applicable_to(protocol).map(Attack::name).collect()).map(drop)
+    find_word(protocol, "attack", name, |protocol| Attack::applicable_to(protocol).map(Attack::name).collect())
+        .map(drop)
 }
 
 /// The protocol with this name. The error suggests valid names.
@@ -110,7 +111,8 @@ fn has_property(protocol: ProtocolName, name: &str) -> bool {
     if name == property::LATENCY_UNDER_LOAD {
         return protocol.is_bft();
     }
-    let is_protocol_specific = ProtocolName::ALL.into_iter().any(|protocol| property::checked_in(protocol).contains(&name));
+    let is_protocol_specific =
+        ProtocolName::ALL.into_iter().any(|protocol| property::checked_in(protocol).contains(&name));
     property::checked_in(protocol).contains(&name) || !is_protocol_specific
 }
 

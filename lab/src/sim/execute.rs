@@ -332,7 +332,9 @@ impl<P: SimProtocol> World<P> {
     fn start_write(&mut self, index: usize, cause: RecordId, write: Write<P::Hard>) {
         (tag::WRITE, event_index(index)).hash(&mut self.run_digest);
         write.hash(&mut self.run_digest);
-        let began = self.recorder.emit_routine(self.stamp(index, Some(cause)), || Body::WriteBegan(write.without_snapshot_data()));
+        let began = self
+            .recorder
+            .emit_routine(self.stamp(index, Some(cause)), || Body::WriteBegan(write.without_snapshot_data()));
         self.watch_log(index, &write);
         let Some(node) = self.nodes.get_mut(index) else { return };
         node.disk.write(write, began);

@@ -75,8 +75,9 @@ impl<P: SimProtocol> World<P> {
     fn keeps_slow_leader(&self) -> bool {
         let Some(leader) = self.stable_leader() else { return false };
         let protocol = self.setup.protocol;
-        let avoids_timeout =
-            self.all_settings().any(|settings| leader.disk.latency.0 <= settings.for_protocol(protocol).longest_timeout());
+        let avoids_timeout = self
+            .all_settings()
+            .any(|settings| leader.disk.latency.0 <= settings.for_protocol(protocol).longest_timeout());
         !protocol.is_bft() && avoids_timeout && !self.is_timely(self.links.conditions.latency.1, leader)
     }
 

@@ -156,7 +156,9 @@ impl SimClient {
             AnyCommand::Kv(operation) => return self.learn_revision(operation, response),
             AnyCommand::Lookup(_) | AnyCommand::User(_) => return,
             AnyCommand::Workflow(command) => (&command.case, command.version),
-            AnyCommand::Cluster(command) if command.verb == Verb::Configure => (&command.name, command.numeric_argument),
+            AnyCommand::Cluster(command) if command.verb == Verb::Configure => {
+                (&command.name, command.numeric_argument)
+            }
             AnyCommand::Cluster(_) => return,
         };
         let version = match response {

@@ -347,8 +347,8 @@ where
         let Some(node) = self.nodes.get_mut(index) else { return };
         let overrides = self.setup.node_overrides.iter().find(|overrides| overrides.node == node.id);
         let settings = overrides.and_then(|overrides| overrides.settings_after(node.incarnation.0 as usize));
-        let node_config =
-            settings.and_then(|settings| P::extract_config(settings.for_protocol(self.setup.protocol).configure(&self.setup)));
+        let node_config = settings
+            .and_then(|settings| P::extract_config(settings.for_protocol(self.setup.protocol).configure(&self.setup)));
 
         node.incarnation = Incarnation(node.incarnation.0 + 1);
         Arc::make_mut(&mut node.disk.image).incarnation = node.incarnation;

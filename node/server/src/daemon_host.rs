@@ -215,7 +215,9 @@ impl DaemonHost {
             }
             Command::Heal => self.cut_links.clear(),
             _ => {
-                return Err(ErrorCode::NotSupported.with_message("the page cannot do this to daemons; use `quorumscope serve`"));
+                return Err(
+                    ErrorCode::NotSupported.with_message("the page cannot do this to daemons; use `quorumscope serve`")
+                );
             }
         }
         self.last_cut_record = Some(self.record_cuts(None));
@@ -261,7 +263,8 @@ impl DaemonHost {
 
     /// Starts an operation. The records show its first attempt and its result, but not the client's retries.
     fn propose(&mut self, to: Option<NodeId>, operation: &[u8]) -> Result<(), Problem> {
-        let operation = Operation::decode(operation).ok_or_else(|| ErrorCode::Malformed.with_message(UNSUPPORTED_OPERATION))?;
+        let operation =
+            Operation::decode(operation).ok_or_else(|| ErrorCode::Malformed.with_message(UNSUPPORTED_OPERATION))?;
         let to = to.or_else(|| self.default_target());
         let to = to.ok_or_else(|| ErrorCode::WrongState.with_message("all nodes are down; restart one"))?;
         let endpoint = self.endpoint(to)?;

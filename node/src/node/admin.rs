@@ -219,7 +219,9 @@ impl Connection {
             sleep(CONFIRMATION_INTERVAL).await;
             for peer in before.members.voters.iter().chain(&goal.voters) {
                 if self.administrator(Some(*peer)).has_reached(goal, before.status.applied).await {
-                    return self.wait_for_local_effect(&goal.remaining_change(&before.members).unwrap_or_default()).await;
+                    return self
+                        .wait_for_local_effect(&goal.remaining_change(&before.members).unwrap_or_default())
+                        .await;
                 }
             }
         }

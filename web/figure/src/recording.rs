@@ -147,8 +147,11 @@ impl Recording {
         let kind = match (kind, &self.timeline.record(position)?.body) {
             (MarkKind::Leader, _) => {
                 let band = self.timeline.terms().iter().rfind(|band| band.from == at && Some(band.leader) == node)?;
-                let term =
-                    quorumscope_lab::presentation::view_model::term_label(self.scenario().protocol, band.epoch, band.term);
+                let term = quorumscope_lab::presentation::view_model::term_label(
+                    self.scenario().protocol,
+                    band.epoch,
+                    band.term,
+                );
                 text = format!("{} leads in {term}", band.leader);
                 EventKind::Election(band.term)
             }

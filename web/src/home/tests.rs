@@ -209,7 +209,9 @@ fn minority_commits_nothing_and_narration_explains() {
 
 #[test]
 fn old_run_is_replaced_with_its_faults() {
-    for (protocol, fault) in [(RAFT, Fault::Toggle(NodeId(2))), (PAXOS, Fault::TogglePartition), (PBFT, Fault::AddByzantine)] {
+    for (protocol, fault) in
+        [(RAFT, Fault::Toggle(NodeId(2))), (PAXOS, Fault::TogglePartition), (PBFT, Fault::AddByzantine)]
+    {
         let fault_state = |view: &View| {
             let nodes: Vec<_> = view.nodes.values().map(|node| (node.liveness, node.is_byzantine)).collect();
             (nodes, view.cut.clone())

@@ -88,7 +88,9 @@ fn crash_tolerant_hint(
         _ if has_election && !is_playing => words::election_paused(device),
         _ if has_election => words::ELECTION.into(),
         (None, None) => pre_election_hint(view, is_playing, device),
-        (None, Some(Stopped { node, paused: true })) if view.nodes.get(&node).is_some_and(|node| view.is_leader(node)) => {
+        (None, Some(Stopped { node, paused: true }))
+            if view.nodes.get(&node).is_some_and(|node| view.is_leader(node)) =>
+        {
             words::leader_paused(node)
         }
         (None, Some(_)) => words::NO_LEADER.into(),
@@ -249,7 +251,10 @@ mod tests {
         assert!(touch_hint.ends_with("crash it.") && !touch_hint.contains('('), "{touch_hint}");
         node_mut(&mut view, 1).liveness = Liveness::Crashed;
         assert!(hint_while_playing(&view).contains("n1"));
-        assert_eq!(next_hint(&view, true, Capabilities::RECORDED, Device::Keyboard), words::read_only_leader(NodeId(2)));
+        assert_eq!(
+            next_hint(&view, true, Capabilities::RECORDED, Device::Keyboard),
+            words::read_only_leader(NodeId(2))
+        );
     }
 
     #[test]

@@ -9,7 +9,7 @@ use litemap::LiteMap;
 use quorumscope_core::entry::Entry;
 use quorumscope_core::record::{Body, Endpoint, Record};
 use quorumscope_core::types::{LogIndex, NodeId, RecordId, Term, Time};
-use quorumscope_lab::presentation::explanation::committed::{CommitSupport, explain_commit, commit_support};
+use quorumscope_lab::presentation::explanation::committed::{CommitSupport, commit_support, explain_commit};
 use quorumscope_lab::presentation::explanation::role::explain_role;
 use quorumscope_lab::presentation::explanation::{self, CausalLink, Explanation, LeaderRounds, leader};
 use quorumscope_lab::presentation::narrate::{self, Importance};
@@ -205,7 +205,11 @@ fn explain_node(
         }
         origin = Some(answer.record);
         let at = record.map(|record| record.at);
-        insight.explanations.push(Explained { question: words::role_question(view, node), answer: answer.explanation, at });
+        insight.explanations.push(Explained {
+            question: words::role_question(view, node),
+            answer: answer.explanation,
+            at,
+        });
     }
 
     // The start of the epoch may be older than the search window, so find it through its mark.
@@ -275,7 +279,9 @@ fn leader_change(timeline: &Timeline, view: &View, selection: Option<Selection>)
     let new_leader = leaders.next().filter(|leader| view.leader() == Some(*leader))?;
     let old_leader = leaders.next().filter(|leader| *leader != new_leader)?;
     let is_relevant = match selection {
-        Some(Selection::Node(node)) => node == new_leader || (node == old_leader && !view.presentation().rotates_leaders),
+        Some(Selection::Node(node)) => {
+            node == new_leader || (node == old_leader && !view.presentation().rotates_leaders)
+        }
         Some(_) => false,
         None => !view.presentation().rotates_leaders,
     };

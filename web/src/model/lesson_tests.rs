@@ -287,7 +287,9 @@ fn playback_keeps_normal_speed_after_last_event() {
 
 #[test]
 fn scenarios_open_at_key_moment_with_hint() {
-    for built_in in scenarios::embeddable().filter(|built_in| built_in.key_moment_ms > 0).step_by(crate::sweep::stride()) {
+    for built_in in
+        scenarios::embeddable().filter(|built_in| built_in.key_moment_ms > 0).step_by(crate::sweep::stride())
+    {
         let mut page = Page::with_first_scenario();
         page.dispatch(Action::Open { scenario: Document::from(built_in.toml).prolonged(), at: None });
         let lead_time = Micros::from_millis(f64::from(built_in.key_moment_ms)) - page.model.run().cursor.time;

@@ -171,10 +171,16 @@ fn future_message_is_unsent_and_unexplained() {
 #[test]
 fn reopening_same_scenario_adds_no_undo_entry() {
     let mut page = Page::with_first_scenario();
-    page.dispatch(Action::Open { scenario: crate::link::LinkContent::from_built_in(scenarios::first()).scenario, at: None });
+    page.dispatch(Action::Open {
+        scenario: crate::link::LinkContent::from_built_in(scenarios::first()).scenario,
+        at: None,
+    });
     assert!(!page.model.player().can_undo());
     page.dispatch(Action::Execute(Command::Crash(NodeId(1))));
-    page.dispatch(Action::Open { scenario: crate::link::LinkContent::from_built_in(scenarios::first()).scenario, at: None });
+    page.dispatch(Action::Open {
+        scenario: crate::link::LinkContent::from_built_in(scenarios::first()).scenario,
+        at: None,
+    });
     assert!(page.model.player().can_undo());
     page.dispatch(Action::Undo);
     assert!(page.model.run().scenario.text().contains("crash"), "undo restores the manual crash");

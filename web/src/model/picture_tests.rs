@@ -187,8 +187,9 @@ fn lesson_pages_mention_only_what_they_draw() {
             let opening_text = (slide.start, page.text.text.clone());
             for (at, text) in slide.captions.iter().chain([&opening_text]) {
                 let view = figure.view(*at);
-                let shortest_timer =
-                    motion::remaining_timer_shares(view, Micros::from(*at)).map(|(_, remaining)| remaining).reduce(f64::min);
+                let shortest_timer = motion::remaining_timer_shares(view, Micros::from(*at))
+                    .map(|(_, remaining)| remaining)
+                    .reduce(f64::min);
 
                 for (nouns, is_drawn) in [
                     (&["arc", "timer"][..], has_cluster && show.details.timers && shortest_timer.is_some()),

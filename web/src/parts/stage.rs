@@ -176,7 +176,8 @@ fn action_menu(props: &Props, cluster: &ClusterPicture, traffic: &[Shape], scrol
         visible.to.x -= SCROLL_BAR;
     }
 
-    let is_subject = |shape: &&Shape| shape.interaction.as_ref().is_some_and(|hooks| hooks.selects == Some(menu.subject));
+    let is_subject =
+        |shape: &&Shape| shape.interaction.as_ref().is_some_and(|hooks| hooks.selects == Some(menu.subject));
     let message_shape = traffic.iter().flat_map(Shape::children).find(is_subject);
     let message = message_shape.map(core::slice::from_ref).and_then(bounding_box);
     let mut surroundings = Surroundings::new(&cluster.layout, menu.subject, message, visible)?;
@@ -254,7 +255,11 @@ fn background_layer(props: &StaticLayerProps) -> Html {
 
 fn node_layer(StaticLayerProps { cluster, view, selection, tool, on_action, .. }: &StaticLayerProps) -> Html {
     let shapes = |chosen| {
-        cluster.nodes(&Highlights { selection: *selection, chosen, term: Some(glossary::era_tooltip_ids(view.term_noun())) })
+        cluster.nodes(&Highlights {
+            selection: *selection,
+            chosen,
+            term: Some(glossary::era_tooltip_ids(view.term_noun())),
+        })
     };
     match tool {
         Tool::Partition(chosen) => partition_canvas(shapes(chosen.iter().copied().collect()), on_action),
@@ -265,8 +270,13 @@ fn node_layer(StaticLayerProps { cluster, view, selection, tool, on_action, .. }
 /// Draws the per-frame layers below the nodes. Each kind has its own group, so that messages keep their DOM elements.
 fn traffic_layers(props: &Props, cluster: &ClusterPicture, overlay: &[Shape]) -> [Shape; 4] {
     let Props { view, recent, time, linger, pace, selection, .. } = props;
-    let frame =
-        TrafficFrame { time: *time, pace: *pace, losses: &recent.losses, fade_duration: *linger, selection: *selection };
+    let frame = TrafficFrame {
+        time: *time,
+        pace: *pace,
+        losses: &recent.losses,
+        fade_duration: *linger,
+        selection: *selection,
+    };
     let quorum = fading_commit(props).and_then(|(_, strength)| cluster.commit_quorum(&recent.support.nodes, strength));
     let highlights = match &props.compared {
         Some(compared) => cluster.compared_nodes(compared),

@@ -360,10 +360,15 @@ fn commit_text_fits_its_background() {
     while !figure.prepare(at) {}
     let view = figure.view(at);
     for space in cluster_spaces() {
-        let cluster =
-            ClusterPicture::new(view, Layout::new(space, &Details::default().participants(view)), Details::default(), false);
-        let commit_notice =
-            cluster.commit_notice(["entry 12 is committed", "on 3 of 5 disks"], &[NodeId(1)], 1.0).expect("it has room");
+        let cluster = ClusterPicture::new(
+            view,
+            Layout::new(space, &Details::default().participants(view)),
+            Details::default(),
+            false,
+        );
+        let commit_notice = cluster
+            .commit_notice(["entry 12 is committed", "on 3 of 5 disks"], &[NodeId(1)], 1.0)
+            .expect("it has room");
         let Geometry::Rect(corner, (width, height), _) = commit_notice.children()[0].geometry else {
             panic!("no plate: {commit_notice:?}")
         };

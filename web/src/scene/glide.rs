@@ -6,7 +6,7 @@
 use quorumscope_figure::draw::cluster::{ClusterPicture, Details};
 use quorumscope_lab::view::View;
 
-use super::layout::{TRANSITION_MS, Layout, Participants, Space};
+use super::layout::{Layout, Participants, Space, TRANSITION_MS};
 use super::motion::Pace;
 use crate::shared::Shared;
 
@@ -139,7 +139,10 @@ mod tests {
         let mut transition = Transition::default();
         let partitioned = two_nodes(true);
         let start_position = transition.cluster(two_nodes(false), Pace::Smooth, 0.0).layout.node_position(NodeId(1));
-        assert_eq!(transition.cluster(partitioned.clone(), Pace::Smooth, 10.0).layout.node_position(NodeId(1)), start_position);
+        assert_eq!(
+            transition.cluster(partitioned.clone(), Pace::Smooth, 10.0).layout.node_position(NodeId(1)),
+            start_position
+        );
         assert!(transition.is_moving());
         let final_cluster = transition.cluster(partitioned.clone(), Pace::Smooth, 10.0 + TRANSITION_MS);
         assert!(!transition.is_moving() && transition.cluster(partitioned.clone(), Pace::Smooth, 9e9) == final_cluster);

@@ -8,7 +8,7 @@ use quorumscope_core::types::NodeId;
 use quorumscope_figure::shape::{Bounds, Selection};
 
 use super::geometry::Point;
-use super::layout::{Layout, RIM_WIDTH, MAX_RING_NODES, Size};
+use super::layout::{Layout, MAX_RING_NODES, RIM_WIDTH, Size};
 
 /// The height of a button, in pixels. `menu.css` has the same value.
 const BUTTON_HEIGHT: f64 = 44.0;

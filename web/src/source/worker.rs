@@ -47,7 +47,9 @@ impl WorkerSource {
         let queued_requests = Rc::new(RefCell::new(Some(Vec::new())));
         let on_error = {
             let on_response = on_response.clone();
-            Closure::<dyn FnMut()>::new(move || on_response.emit(Response::Failed { reason: notice::WORKER_FAILED.into() }))
+            Closure::<dyn FnMut()>::new(move || {
+                on_response.emit(Response::Failed { reason: notice::WORKER_FAILED.into() })
+            })
         };
         worker.set_onerror(Some(on_error.as_ref().unchecked_ref()));
 

@@ -55,7 +55,8 @@ fn leader_title(view: &View) -> &'static str {
 /// The size of a quorum: `3 of 5`.
 fn quorum_size(view: &View) -> String {
     let nodes = view.nodes.len();
-    let needed = if view.is_bft() { ByzantineQuorum::new(&view.voters, false).needed() } else { majority(nodes as u32) };
+    let needed =
+        if view.is_bft() { ByzantineQuorum::new(&view.voters, false).needed() } else { majority(nodes as u32) };
     format!("{needed} of {nodes}")
 }
 

@@ -169,11 +169,7 @@ pub fn request_not_sent(client: ClientId, operation: &ClientOperation) -> String
 /// Formats a count with thousands separators.
 #[must_use]
 pub fn format_count(count: u64) -> String {
-    if count < 1_000 {
-        count.to_string()
-    } else {
-        format!("{},{:03}", format_count(count / 1_000), count % 1_000)
-    }
+    if count < 1_000 { count.to_string() } else { format!("{},{:03}", format_count(count / 1_000), count % 1_000) }
 }
 
 /// Formats a number that is given in tenths. A whole number has no decimal.

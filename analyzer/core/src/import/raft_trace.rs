@@ -334,7 +334,15 @@ impl TraceBuilder<'_> {
 
 fn unknown_ending(explanation: String, lines: Vec<LineId>) -> Ending {
     let next = "Check the last messages received from the leader.".into();
-    Ending { cause: Cause::Unknown, is_confirmed: false, explanation, advice: next, lines, sides: Vec::new(), nearby: Vec::new() }
+    Ending {
+        cause: Cause::Unknown,
+        is_confirmed: false,
+        explanation,
+        advice: next,
+        lines,
+        sides: Vec::new(),
+        nearby: Vec::new(),
+    }
 }
 
 /// Parses a role name such as `StateLeader`, `PreVoteCandidate` or `follower`.

@@ -397,7 +397,8 @@ fn distant_campaigns_are_separate_leaderless_periods() {
 fn vote_rejections_identify_member_to_inspect() {
     let analysis = analyze_text(&String::from_iter(pasted_sample("higher-term.log").split_inclusive('\n').take(3)));
     assert!(
-        analysis.confirmation_advice.starts_with("Add the log of e7305b6a.") && !report_text(&analysis).contains("level INFO")
+        analysis.confirmation_advice.starts_with("Add the log of e7305b6a.")
+            && !report_text(&analysis).contains("level INFO")
     );
 }
 

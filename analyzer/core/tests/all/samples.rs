@@ -29,7 +29,8 @@ fn ending_of_term(analysis: &Analysis, term: u64) -> Option<(Cause, bool)> {
 }
 
 fn role_at(analysis: &Analysis, lane: u32, time: &str) -> SpanKind {
-    let covers_time = |from, until| format_time_of_day(from).as_str() <= time && time < format_time_of_day(until).as_str();
+    let covers_time =
+        |from, until| format_time_of_day(from).as_str() <= time && time < format_time_of_day(until).as_str();
     let mut spans = analysis.spans.iter().filter(|span| span.lane == LaneId(lane) && span.kind != SpanKind::Fault);
     spans.find(|span| covers_time(span.from, span.until)).unwrap().kind
 }
@@ -48,7 +49,8 @@ fn hashicorp_sample_yields_six_causes() {
         ];
 
         assert_eq!(leader_rows(&analysis), expected);
-        let election_times: Vec<String> = analysis.leaders.iter().map(|leadership| format_time_of_day(leadership.from)).collect();
+        let election_times: Vec<String> =
+            analysis.leaders.iter().map(|leadership| format_time_of_day(leadership.from)).collect();
         assert_eq!(
             election_times,
             ["23:28:44.203", "23:28:50.450", "23:29:11.169", "23:29:21.937", "23:29:33.327", "23:29:45.184"]

@@ -184,8 +184,9 @@ fn assert_agrees_with_full_logs(system: &str, files: &[(String, String)], full: 
         };
         assert!(analysis.checks.iter().all(|check| check.holds == Some(true)), "{}", context());
         // A new RabbitMQ node first leads its own metadata store.
-        let is_checked =
-            |leadership: &&Leadership| group_keyword != "metadata" || time::format_time_of_day(leadership.from).as_str() > "13:36";
+        let is_checked = |leadership: &&Leadership| {
+            group_keyword != "metadata" || time::format_time_of_day(leadership.from).as_str() > "13:36"
+        };
         for leadership in analysis.leaders.iter().filter(is_checked) {
             let lane = &analysis.lanes[leadership.leader.0 as usize];
 

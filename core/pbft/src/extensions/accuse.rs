@@ -104,7 +104,11 @@ fn attestations_in_view_change(
     quorum: &ByzantineQuorum,
     take: &mut impl FnMut(NodeId, SignedAttestation),
 ) {
-    let left = ViewChangeSummary { view: change.view, replica: change.replica, known: PreparedState::from_view_change(change) };
+    let left = ViewChangeSummary {
+        view: change.view,
+        replica: change.replica,
+        known: PreparedState::from_view_change(change),
+    };
     take(
         change.replica,
         SignedAttestation { attestation: Attestation::ViewChange(Box::new(left)), signature: change.signature },

@@ -98,7 +98,11 @@ impl<R: Rules> Pbft<R> {
     fn resend_new_view(&mut self, to: NodeId, out: &mut Effects) {
         let Some(new_view) = self.new_view.clone().filter(|began| began.view == self.view) else { return };
         let bytes = new_view.view_changes.iter().map(|change| self.wire_bytes(change)).sum();
-        self.retransmit(to, Retransmission::single(Stream::NewViews, self.view.0, bytes, Message::NewView(new_view)), out);
+        self.retransmit(
+            to,
+            Retransmission::single(Stream::NewViews, self.view.0, bytes, Message::NewView(new_view)),
+            out,
+        );
     }
 
     /// An estimate of the bytes that a view change takes on a link.

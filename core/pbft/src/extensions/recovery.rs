@@ -26,7 +26,11 @@ impl<R: Rules> Pbft<R> {
             && stable.checkpoint.index == snapshot.meta.index
         {
             let snapshot = Arc::clone(snapshot);
-            self.snapshots.offer_to_peers(CheckpointState { checkpoint: stable.checkpoint, chain: Hash256::ZERO, snapshot });
+            self.snapshots.offer_to_peers(CheckpointState {
+                checkpoint: stable.checkpoint,
+                chain: Hash256::ZERO,
+                snapshot,
+            });
         } else if let Some(stable) = stable.as_ref().filter(|stable| stable.checkpoint.sequence <= *executed) {
             // The replica takes the snapshot again once it has applied the log up to the checkpoint.
             let last = stable.checkpoint.index;

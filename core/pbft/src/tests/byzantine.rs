@@ -82,7 +82,12 @@ impl Falsifiable for Pbft<Switches> {
 #[test]
 fn tolerates_one_byzantine_replica_of_four() {
     let required_events = ["PrePrepareRejected", "NewViewRejected", "Forged", "Ignored"];
-    properties::assert_survives_random_faults(150, 25, |seed| Cluster::new(4, seed).with_f_byzantine(), &required_events);
+    properties::assert_survives_random_faults(
+        150,
+        25,
+        |seed| Cluster::new(4, seed).with_f_byzantine(),
+        &required_events,
+    );
 }
 
 #[test]

@@ -7,7 +7,7 @@ use quorumscope_base::storage::DiskImage;
 use quorumscope_base::types::{MonoTime, NodeId, Now, WallTime};
 use quorumscope_bft::ReplicaEvent;
 use quorumscope_testing::adapters::TestProtocol as _;
-pub(super) use quorumscope_testing::cluster::{settings, rules_with};
+pub(super) use quorumscope_testing::cluster::{rules_with, settings};
 use quorumscope_testing::{CLUSTER, cluster};
 
 use crate::{Event, Message, Pbft};

@@ -18,7 +18,9 @@ fn collect_attestations(cluster: &Cluster) -> AttestationLog {
     let (domain, quorum) = (pbft_settings(settings(4)).domain(), ByzantineQuorum::new(&cluster.voters(), false));
     let mut attestations = AttestationLog::default();
     for (from, _, message) in &cluster.sent {
-        attestations_in_pbft(message, *from, &quorum, &mut |signer, signed| attestations.record(&domain, signer, signed));
+        attestations_in_pbft(message, *from, &quorum, &mut |signer, signed| {
+            attestations.record(&domain, signer, signed)
+        });
     }
     attestations
 }
@@ -27,7 +29,12 @@ fn collect_attestations(cluster: &Cluster) -> AttestationLog {
 fn assert_only_byzantine_convicted(nodes: u32, seed: u64, rounds: u64, byzantine_nodes: &[NodeId], tally: &mut Tally) {
     let mut cluster = Cluster::new(nodes, seed).with_byzantine(byzantine_nodes.to_vec());
     cluster.run_with_faults(rounds);
-    collect_attestations(&cluster).assert_convicts_only(&pbft_settings(settings(nodes)).domain(), byzantine_nodes, seed, tally);
+    collect_attestations(&cluster).assert_convicts_only(
+        &pbft_settings(settings(nodes)).domain(),
+        byzantine_nodes,
+        seed,
+        tally,
+    );
 }
 
 /// The runs contain 125 Byzantine replicas in total.

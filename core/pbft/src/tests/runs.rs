@@ -36,5 +36,10 @@ fn seven_replicas_are_safe_and_live_under_faults() {
 fn real_signatures_are_safe_and_live_under_faults() {
     let config =
         Config::new(pbft_settings(settings(4)), Switches::all_on(), Arc::new(RealKeys)).expect("valid settings");
-    properties::assert_survives_random_faults(2, 10, |seed| Cluster::with_config(4, seed, config.clone()).with_real_keys(), &[]);
+    properties::assert_survives_random_faults(
+        2,
+        10,
+        |seed| Cluster::with_config(4, seed, config.clone()).with_real_keys(),
+        &[],
+    );
 }

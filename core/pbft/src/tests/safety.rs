@@ -9,7 +9,7 @@ use quorumscope_base::types::{NodeId, Sequence, Term, TimeDelta, WallTime};
 use quorumscope_bft::{Batch, KernelEvent};
 use quorumscope_testing::{properties, sign};
 
-use super::cluster::{Cluster, ClusterExt as _, SEED, Tamper, settings, rules_with};
+use super::cluster::{Cluster, ClusterExt as _, SEED, Tamper, rules_with, settings};
 use crate::testing::pbft_settings;
 use crate::{Event, Message, NewView, PrePrepare, Value, Vote, VoteTarget};
 
@@ -231,7 +231,8 @@ fn prepared_certificate_survives_restart_after_commit() {
 
         // Replica 1 is cut off, and the others cannot prepare in that view again.
         cluster.isolate(&[1]);
-        cluster.drop_messages(|_, _, message| matches!(message, Message::Prepare(vote) if vote.subject.view == Term(0)));
+        cluster
+            .drop_messages(|_, _, message| matches!(message, Message::Prepare(vote) if vote.subject.view == Term(0)));
         for node in [2, 3, 4] {
             cluster.restart(node);
         }
@@ -247,7 +248,9 @@ fn own_commit_counts_only_when_durable() {
         let mut cluster = Cluster::with_rules(4, SEED, rules_with(Rule::PbftPersistBeforeCommit, rule_on));
         cluster.slow = [NodeId(2)].into();
         // Replica 2 receives commits from only two other replicas.
-        cluster.drop_messages(|from, to, message| (from, to) == (NodeId(4), NodeId(2)) && matches!(message, Message::Commit(_)));
+        cluster.drop_messages(|from, to, message| {
+            (from, to) == (NodeId(4), NodeId(2)) && matches!(message, Message::Commit(_))
+        });
         cluster.submit_to_first_voter(1, &[1]);
         cluster.run_millis(50);
         assert!(cluster.executed(1) > 0, "a quorum has committed");

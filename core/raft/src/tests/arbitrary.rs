@@ -39,7 +39,9 @@ fn random_membership(rng: &mut Rng) -> Membership {
     match rng.below(16) {
         0 => Membership::default(),
         1..=12 => Membership::from_voters((0..3).map(|_| NodeId(1 + rng.below(5) as u32)).collect()),
-        _ => Membership { observers: vec![NodeId(2), NodeId(5)], ..Membership::from_voters(vec![NodeId(1), NodeId(3)]) },
+        _ => {
+            Membership { observers: vec![NodeId(2), NodeId(5)], ..Membership::from_voters(vec![NodeId(1), NodeId(3)]) }
+        }
     }
 }
 

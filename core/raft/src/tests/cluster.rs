@@ -180,7 +180,8 @@ impl Cluster {
         let sent = member.outbox.messages.drain(..);
         self.network.extend(sent.map(|sent| Envelope { from: node, to: sent.to, message: sent.message }));
         for frozen in std::mem::take(&mut member.outbox.snapshots) {
-            let snapshot = frozen.into_snapshot(RecordingMachine::with_snapshot_bytes(self.snapshot_bytes)).expect("a state");
+            let snapshot =
+                frozen.into_snapshot(RecordingMachine::with_snapshot_bytes(self.snapshot_bytes)).expect("a state");
             self.pending_snapshot = Some((node, Input::SnapshotTaken(Box::new(snapshot))));
             if !self.snapshots_wait {
                 self.finish_snapshot();

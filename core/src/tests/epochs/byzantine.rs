@@ -54,7 +54,8 @@ fn invalid_epoch_proofs_are_rejected<P: EpochProtocol>() {
     let repeated_signer = {
         let domain = epoch_domain::<P>(1);
         let signature = sign(node_id(4), &proof::statement(&sample_checkpoint(&new_members), &domain));
-        let doubled = postcard::to_allocvec(&vec![(node_id(4), signature), (node_id(4), signature), (node_id(4), signature)]);
+        let doubled =
+            postcard::to_allocvec(&vec![(node_id(4), signature), (node_id(4), signature), (node_id(4), signature)]);
         let certificate = postcard::from_bytes(&doubled.expect("a list")).expect("a certificate");
         EpochProof { certificate, ..(*valid_proof).clone() }
     };

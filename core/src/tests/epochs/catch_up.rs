@@ -9,7 +9,12 @@ fn replica_missing_several_epochs_catches_up<P: EpochProtocol>() {
         let mut cluster = cluster_with_spares::<P>(3, seed);
         cluster.assert_serves(1, 1);
         cluster.crash(4);
-        for (epoch, change) in (0..).zip([voter_change(&[5], &[]), voter_change(&[6], &[]), voter_change(&[7], &[]), voter_change(&[], &[1])]) {
+        for (epoch, change) in (0..).zip([
+            voter_change(&[5], &[]),
+            voter_change(&[6], &[]),
+            voter_change(&[7], &[]),
+            voter_change(&[], &[1]),
+        ]) {
             cluster.complete_change(epoch, change);
             cluster.assert_serves(1, 2 + epoch);
         }
@@ -48,7 +53,9 @@ fn new_voter_fetches_state_and_votes<P: EpochProtocol>() {
     cluster.assert_serves(1, 21);
     cluster.restart(5);
     cluster.assert_states_converge();
-    assert!(cluster.count_epoch_events(5, |event| matches!(event, Event::Begun { with_state: false, votes: true, .. })) > 0);
+    assert!(
+        cluster.count_epoch_events(5, |event| matches!(event, Event::Begun { with_state: false, votes: true, .. })) > 0
+    );
     cluster.crash(1);
     cluster.assert_serves(1, 22);
 }

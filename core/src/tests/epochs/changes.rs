@@ -134,7 +134,9 @@ fn change_for_old_epoch_is_void<P: EpochProtocol>() {
 
 fn invalid_membership_change_is_void<P: EpochProtocol>() {
     let mut cluster = cluster_with_spares::<P>(1, 5);
-    for invalid_change in [voter_change(&[4], &[]), voter_change(&[], &[5]), voter_change(&[], &[1, 2, 3, 4]), voter_change(&[], &[])] {
+    for invalid_change in
+        [voter_change(&[4], &[]), voter_change(&[], &[5]), voter_change(&[], &[1, 2, 3, 4]), voter_change(&[], &[])]
+    {
         cluster.reconfigure(0, invalid_change);
         cluster.assert_serves(1, 1);
     }

@@ -16,7 +16,7 @@ use std::sync::Arc;
 
 use quorumscope_testing::adapters::EpochProtocol;
 use quorumscope_testing::cluster::{self, node_id, settings};
-use quorumscope_testing::epochs::{signed_change, node_ids, voter_change};
+use quorumscope_testing::epochs::{node_ids, signed_change, voter_change};
 use quorumscope_testing::{CLUSTER, TestSigner, costly_seeds, sample_cases, sign, sweep};
 
 use crate::crypto::{Domain, Hash256, Identity};

@@ -54,7 +54,8 @@ fn full_restart_resumes_latest_epoch<P: EpochProtocol>() {
     let mut cluster = cluster_with_spares::<P>(2, 3);
     for epoch in 0..3 {
         cluster.assert_serves(1, 1 + epoch);
-        cluster.complete_change(epoch, if epoch % 2 == 0 { voter_change(&[5], &[1]) } else { voter_change(&[1], &[5]) });
+        cluster
+            .complete_change(epoch, if epoch % 2 == 0 { voter_change(&[5], &[1]) } else { voter_change(&[1], &[5]) });
     }
     cluster.run_millis(1_000);
     let proofs = cluster.replica(2).proofs().to_vec();

@@ -59,7 +59,11 @@ fn epoch_proof_requires_quorum_of_old_voters<P: EpochProtocol>() {
         cluster.assert_serves(1, 1);
         let false_proof = build_proof::<P>(1, &Membership::from_voters(node_ids(&[4])), &[4], &[]);
         for to in 1..=3 {
-            cluster.inject_message(node_id(4), node_id(to), P::epoch_control(Message::Proofs(vec![Arc::clone(&false_proof)])));
+            cluster.inject_message(
+                node_id(4),
+                node_id(to),
+                P::epoch_control(Message::Proofs(vec![Arc::clone(&false_proof)])),
+            );
         }
         cluster.run_millis(1_000);
         assert!((1..=3).all(|node| cluster.epoch(node) == expected_epoch));

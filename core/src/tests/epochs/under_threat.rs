@@ -203,7 +203,8 @@ fn membership_changes_do_not_extend_dwell_time() {
     let mut cluster = cluster_with_spares::<Replica>(1, 5);
     cluster.assert_serves(1, 1);
     for epoch in 0..8 {
-        cluster.complete_change(epoch, if epoch % 2 == 0 { voter_change(&[5], &[4]) } else { voter_change(&[4], &[5]) });
+        cluster
+            .complete_change(epoch, if epoch % 2 == 0 { voter_change(&[5], &[4]) } else { voter_change(&[4], &[5]) });
     }
     cluster.assert_serves(1, 2);
     switch_to_pbft(&mut cluster);

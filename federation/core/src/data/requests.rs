@@ -57,8 +57,14 @@ mod tests {
     fn restore_group(data: Bytes) -> DataGroup {
         let mut group = DataGroup::default();
         let (index, term, log_time, digest, subscription) = Default::default();
-        let meta =
-            SnapshotMeta { index, term, log_time, membership: Membership::from_voters(vec![NodeId(1)]), digest, subscription };
+        let meta = SnapshotMeta {
+            index,
+            term,
+            log_time,
+            membership: Membership::from_voters(vec![NodeId(1)]),
+            digest,
+            subscription,
+        };
         group.restore(&Snapshot { meta, data: file_backed_blob(data) }).expect("a state of the data group");
         group
     }

@@ -80,8 +80,12 @@ impl CrossShardView<'_> {
 
         let mut batch = ChangeBatch { changes: Vec::new(), next: after.clone() };
         // Only groups with unread changes share the budget, or a watcher could not keep up with a single busy group.
-        let busy_groups =
-            self.stores().iter().zip(&after.0).filter(|(store, position)| store.history().last_revision() > **position).count();
+        let busy_groups = self
+            .stores()
+            .iter()
+            .zip(&after.0)
+            .filter(|(store, position)| store.history().last_revision() > **position)
+            .count();
         for (index, store) in self.stores().iter().enumerate() {
             read_changes(store, index, prefix, BATCH_BYTES / busy_groups.max(1), &mut batch);
         }

@@ -88,7 +88,8 @@ impl World {
         let resignation = |node| Some(encode(&Command::Resign(node, cluster.members.get(&node)?.process)));
         let start = Incarnation(1);
         let number = RequestNumber(1);
-        let group_command = |group, bytes| PeerPacket::GroupRequest(GroupRequest { group, start, number, read: false, bytes });
+        let group_command =
+            |group, bytes| PeerPacket::GroupRequest(GroupRequest { group, start, number, read: false, bytes });
 
         let packets = match forgery {
             Forgery::Resign(node) => vec![(leader?, group_command(Group::Cluster, resignation(node)?))],

@@ -328,7 +328,8 @@ impl Checker {
         let mut state = model.state_after(model.last_seq()).unwrap_or_default();
 
         let expected = state.run(&*self.runtime, model.program(), &record.request);
-        let extends_history = seq == model.last_seq().next() && record.state_digest == state.digest() && epoch >= model.epoch;
+        let extends_history =
+            seq == model.last_seq().next() && record.state_digest == state.digest() && epoch >= model.epoch;
         let has_expected_result = record.response == expected.response
             && record.change == expected.change
             && record.messages == expected.messages;
@@ -395,9 +396,9 @@ impl Checker {
         let Some(model) = self.models.get(&agent) else { return };
 
         if !request.read {
-            let is_recorded = model
-                .record_at(*seq)
-                .is_some_and(|(record, _)| (record.client, record.number) == request_id && record.response == *response);
+            let is_recorded = model.record_at(*seq).is_some_and(|(record, _)| {
+                (record.client, record.number) == request_id && record.response == *response
+            });
             return self.require(is_recorded, Invariant::ResponseIsRecorded, || {
                 format!("{node} responded to {client} with {seq} of {agent}, which the data group does not have")
             });

@@ -240,7 +240,8 @@ impl World {
 
         // A chunk holds one change or key, or two changes. With the smaller size, even a counter needs two loads.
         let chunk_bytes = if self.script.seed.is_multiple_of(2) { 64 } else { 200 };
-        let state = DataGroup::new(self.options.rules).with_max_sessions(self.script.sessions).with_chunk_bytes(chunk_bytes);
+        let state =
+            DataGroup::new(self.options.rules).with_max_sessions(self.script.sessions).with_chunk_bytes(chunk_bytes);
         let state = state.with_mailbox_bytes(self.script.mailbox_bytes);
         ObservedStateMachine::new(state, move |entry, group, applied| {
             checker.borrow_mut().on_data_entry(entry, applied, group)

@@ -37,7 +37,9 @@ impl Handle {
     /// Copies the local replica. The read is a barrier: it completes once all earlier writes are applied.
     async fn copy_state(&self, id: GroupId, deadline: Instant) -> Result<StateCopy, RequestError> {
         self.request(|_| id, ShardRequest::Query(Query::Map), deadline).await?;
-        self.on_event_loop(move |_, groups| groups.get(wire_id(id))?.copy_state()).await?.ok_or(RequestError::Overloaded)
+        self.on_event_loop(move |_, groups| groups.get(wire_id(id))?.copy_state())
+            .await?
+            .ok_or(RequestError::Overloaded)
     }
 }
 

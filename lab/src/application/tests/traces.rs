@@ -76,7 +76,8 @@ fn trace_shows_commands_outputs_and_violation() {
         // The violation is the last record, and has an explanation.
         let last = records.last().unwrap();
         assert!(matches!(last.body, Body::Violated { .. }));
-        let chain = explanation::causal_chain(last.id, protocol, |id| records.iter().find(|record| record.id == id)).unwrap();
+        let chain =
+            explanation::causal_chain(last.id, protocol, |id| records.iter().find(|record| record.id == id)).unwrap();
         assert!(chain.links[0].explanation.sentence.contains("too rich"), "{:?}", chain.links[0].explanation);
     }
 }

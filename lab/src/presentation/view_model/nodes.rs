@@ -198,8 +198,9 @@ pub fn possible_victims(view: &View, attack: &str, byzantine: &[NodeId]) -> Vec<
 /// The endpoints in `against` that at least one of these attacks can target.
 #[must_use]
 pub fn targeted_endpoints(view: &View, attacks: &[String], against: &[Endpoint]) -> Vec<Endpoint> {
-    let active_attacks =
-        || Attack::applicable_to(view.protocol_name()).filter(|attack| attacks.iter().any(|name| name == attack.name()));
+    let active_attacks = || {
+        Attack::applicable_to(view.protocol_name()).filter(|attack| attacks.iter().any(|name| name == attack.name()))
+    };
     let is_targeted = |victim: &&Endpoint| match victim {
         Endpoint::Node(_) => active_attacks().any(Attack::targets_nodes),
         Endpoint::Client(_) => active_attacks().any(Attack::targets_clients),

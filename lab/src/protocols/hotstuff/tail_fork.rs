@@ -53,7 +53,8 @@ pub(super) fn fork_after_timeouts(view: Term, attacker: &mut Attacker<'_, Replic
 
     let needed = plan.quorum.needed();
     let signatures = signatures.get(..needed as usize)?;
-    let certificate = Certificate::from_signatures(signatures.iter().map(|(voter, _, signature)| (*voter, *signature)), needed);
+    let certificate =
+        Certificate::from_signatures(signatures.iter().map(|(voter, _, signature)| (*voter, *signature)), needed);
     let timeout_certificate =
         TimeoutCertificate { view, highs: signatures.iter().map(|(_, high, _)| *high).collect(), certificate };
 

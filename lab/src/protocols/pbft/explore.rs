@@ -5,7 +5,7 @@ use quorumscope_core::types::{NodeId, TimeDelta};
 
 use super::setup::Settings;
 use crate::adversary::Attack;
-use crate::explore::targeted_search::{partition_plan, lossy_plan, slow_disk_crashes, with_attacks};
+use crate::explore::targeted_search::{lossy_plan, partition_plan, slow_disk_crashes, with_attacks};
 use crate::scenario::profile::{FaultPlan, Profile};
 use crate::scenario::sweep::{Explore, Limits, Pace, RequiredCoverage, SustainedSettings, Variation};
 

@@ -33,9 +33,12 @@ pub(super) fn plan_for_rule(rule: Rule) -> FaultPlan {
             ..busy_plan()
         },
         // Two candidates must request votes at the same time.
-        Rule::OneVotePerTerm => {
-            FaultPlan { settings: raft_settings(split_vote_config()), crashes: 6, at_leader_percent: 100, ..busy_plan() }
-        }
+        Rule::OneVotePerTerm => FaultPlan {
+            settings: raft_settings(split_vote_config()),
+            crashes: 6,
+            at_leader_percent: 100,
+            ..busy_plan()
+        },
         // A vote is lost only while the disk is slow. The node then votes twice only if it restarts quickly and another
         // candidate requests a vote in the same term. Clock jumps provide frequent elections.
         Rule::PersistVoteBeforeReply | Rule::PersistBeforeCampaign => FaultPlan {
@@ -145,7 +148,9 @@ fn membership_plan(rule: Rule) -> FaultPlan {
         Rule::LeavingMayCampaign | Rule::JointConsensus | Rule::ConfigurationFollowsLog => {
             FaultPlan { membership_changes: 12, partitions: 8, at_leader_percent: 90, ..busy_plan() }
         }
-        Rule::PromoteCaughtUp | Rule::AutoLeave => FaultPlan { membership_changes: 12, at_leader_percent: 90, ..heavy_plan() },
+        Rule::PromoteCaughtUp | Rule::AutoLeave => {
+            FaultPlan { membership_changes: 12, at_leader_percent: 90, ..heavy_plan() }
+        }
         Rule::AdoptHigherTerm => FaultPlan { partitions: 6, at_leader_percent: 80, ..heavy_plan() },
         Rule::SnapshotCarriesSessions => {
             FaultPlan { settings: raft_settings(small_snapshot_config(12)), crashes: 8, ..busy_plan() }
@@ -253,9 +258,14 @@ fn read_plan(rule: Rule) -> FaultPlan {
         // The checker verifies every early acknowledgement, so no special faults are needed.
         Rule::EarlyAnswerIsDurable => FaultPlan { classes: [DurabilityClass::Relaxed; 4], ..busy_plan() },
         // A voter that holds entries which no other node has must be asked to feed a lagging non-voter.
-        Rule::FeederSendsCommitted => {
-            FaultPlan { zones: true, observers: 3, drop_ppm: 200_000, partitions: 8, at_leader_percent: 90, ..busy_plan() }
-        }
+        Rule::FeederSendsCommitted => FaultPlan {
+            zones: true,
+            observers: 3,
+            drop_ppm: 200_000,
+            partitions: 8,
+            at_leader_percent: 90,
+            ..busy_plan()
+        },
         // An edge must leave and rejoin with other ranges, while clients write to all ranges.
         Rule::EdgeResyncs => FaultPlan { edges: 4, ..busy_plan() },
         Rule::LeaderDiskWorks => FaultPlan { permanent_disk_hang: true, ..heavy_plan() },

@@ -214,7 +214,8 @@ fn add_faults(
     timeout: TimeDelta,
     rng: &mut Rng,
 ) -> Time {
-    let tolerates_absent_node = Conditions::quorum_size(scenario.protocol, voter_count(scenario)) < voter_count(scenario);
+    let tolerates_absent_node =
+        Conditions::quorum_size(scenario.protocol, voter_count(scenario)) < voter_count(scenario);
     let node = pick(rng, &scenario.voters).map_or(Selector::Foremost, |node| Selector::Node(*node));
     let (leave, rejoin) = match rng.below(2) {
         0 => (StepCommand::Crash(vec![node.clone()]), StepCommand::Restart(vec![node])),

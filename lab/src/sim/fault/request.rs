@@ -95,8 +95,11 @@ impl<P: SimProtocol> World<P> {
             check_voters_only(change).map_err(CommandError::Value)?;
         }
         self.hash_command(command);
-        let request_record =
-            self.record_condition(Some(index), ConditionKind::of_change(change), text::format_membership_change(node, change));
+        let request_record = self.record_condition(
+            Some(index),
+            ConditionKind::of_change(change),
+            text::format_membership_change(node, change),
+        );
         self.watch_change(index, change);
         match epoch {
             Some(epoch) => self.change_voters(index, request_record, epoch, change.clone()),

@@ -44,8 +44,10 @@ impl Metrics {
             counts.push((status.to_string(), count.load(Relaxed) as f64));
         }
         let errors = Value::Counters("status", counts);
-        node_metrics
-            .extend(Metric::from_rows(None, [("consensus.api.errors", "", "Error responses from the REST API.", errors)]));
+        node_metrics.extend(Metric::from_rows(
+            None,
+            [("consensus.api.errors", "", "Error responses from the REST API.", errors)],
+        ));
         body::full(CONTENT_TYPE, metrics::prometheus(node_metrics).into())
     }
 }

@@ -49,8 +49,9 @@ impl Daemon {
 
         let meta = offline::restored_meta(&config.replica(), &saved_snapshot.meta);
         let rewind = config.cluster.to_library().restore_rewind(saved_snapshot.meta.log_time);
-        let (digest, data) = kv::snapshot_from_backup(&saved_snapshot, meta.index, config.cluster.revision_floor(), rewind)
-            .map_err(NodeError::input)?;
+        let (digest, data) =
+            kv::snapshot_from_backup(&saved_snapshot, meta.index, config.cluster.revision_floor(), rewind)
+                .map_err(NodeError::input)?;
         let log_time = WallTime(saved_snapshot.meta.log_time.0 - rewind.0);
         let snapshot = Snapshot { meta: SnapshotMeta { log_time, digest, ..meta }, data: data.into() };
         offline::format(&config.replica(), Some(snapshot))

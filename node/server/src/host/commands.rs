@@ -30,7 +30,9 @@ impl HostLoop {
         }
         let protocol = self.settings.protocol;
         if let Some(feature) = super::protocol::missing_feature(protocol, &command) {
-            return Err(ErrorCode::NotSupported.with_message(format!("this {protocol} cluster does not support {feature}")));
+            return Err(
+                ErrorCode::NotSupported.with_message(format!("this {protocol} cluster does not support {feature}"))
+            );
         }
         match command {
             Command::Propose { to, operation } => self.propose(to, &operation)?,
@@ -60,9 +62,8 @@ impl HostLoop {
                 self.record_cuts();
             }
             _ => {
-                return Err(
-                    ErrorCode::NotSupported.with_message("this command is only supported in a simulation, not on native nodes")
-                );
+                return Err(ErrorCode::NotSupported
+                    .with_message("this command is only supported in a simulation, not on native nodes"));
             }
         }
         Ok(CommandProgress::Done)
@@ -70,7 +71,9 @@ impl HostLoop {
 
     fn propose(&mut self, to: Option<NodeId>, operation: &[u8]) -> Result<(), Problem> {
         let Some(operation) = Operation::decode(operation) else {
-            return Err(ErrorCode::Malformed.with_message("cannot decode the operation: encode it as a set, get or delete"));
+            return Err(
+                ErrorCode::Malformed.with_message("cannot decode the operation: encode it as a set, get or delete")
+            );
         };
         self.check_request(to)?;
         self.submit(to, operation);
@@ -117,8 +120,12 @@ impl HostLoop {
 
     fn restart(&mut self, node: NodeId) -> Result<(), Problem> {
         match hosted_node(&mut self.nodes, node)?.state {
-            Lifecycle::Down => self.start_node(node).map_err(|error| ErrorCode::WrongState.with_message(error.to_string())),
-            Lifecycle::Stopping { .. } => Err(ErrorCode::WrongState.with_message(format!("{node} is still shutting down"))),
+            Lifecycle::Down => {
+                self.start_node(node).map_err(|error| ErrorCode::WrongState.with_message(error.to_string()))
+            }
+            Lifecycle::Stopping { .. } => {
+                Err(ErrorCode::WrongState.with_message(format!("{node} is still shutting down")))
+            }
             Lifecycle::Running { .. } => Err(ErrorCode::WrongState.with_message(format!("{node} is already running"))),
         }
     }
@@ -129,29 +136,29 @@ impl HostLoop {
                 *paused = pause;
                 Ok(())
             }
-            Lifecycle::Running { .. } if pause => Err(ErrorCode::WrongState.with_message(format!("{id} is already paused"))),
+            Lifecycle::Running { .. } if pause => {
+                Err(ErrorCode::WrongState.with_message(format!("{id} is already paused")))
+            }
             Lifecycle::Running { .. } => Err(ErrorCode::WrongState.with_message(format!("{id} is not paused"))),
-            Lifecycle::Down | Lifecycle::Stopping { .. } => Err(ErrorCode::WrongState.with_message(format!("{id} is down"))),
+            Lifecycle::Down | Lifecycle::Stopping { .. } => {
+                Err(ErrorCode::WrongState.with_message(format!("{id} is down")))
+            }
         }
     }
 
     async fn fire_timer(&mut self, id: NodeId) -> Result<(), Problem> {
         match &hosted_node(&mut self.nodes, id)?.state {
             Lifecycle::Running { node, paused: false } if node.fire_timer().await => Ok(()),
-            Lifecycle::Running { .. } | Lifecycle::Down | Lifecycle::Stopping { .. } => {
-                Err(ErrorCode::WrongState
-                    .with_message(format!("only a running node's timer can fire, and {id} is not running")))
-            }
+            Lifecycle::Running { .. } | Lifecycle::Down | Lifecycle::Stopping { .. } => Err(ErrorCode::WrongState
+                .with_message(format!("only a running node's timer can fire, and {id} is not running"))),
         }
     }
 
     async fn take_snapshot(&mut self, id: NodeId) -> Result<(), Problem> {
         match &hosted_node(&mut self.nodes, id)?.state {
             Lifecycle::Running { node, paused: false } if node.take_snapshot().await => Ok(()),
-            Lifecycle::Running { .. } | Lifecycle::Down | Lifecycle::Stopping { .. } => {
-                Err(ErrorCode::WrongState
-                    .with_message(format!("only a running node can take a snapshot, and {id} is not running")))
-            }
+            Lifecycle::Running { .. } | Lifecycle::Down | Lifecycle::Stopping { .. } => Err(ErrorCode::WrongState
+                .with_message(format!("only a running node can take a snapshot, and {id} is not running"))),
         }
     }
 
@@ -282,5 +289,7 @@ fn describe_change_rejection(rejection: ChangeRejection) -> String {
 }
 
 fn hosted_node(nodes: &mut BTreeMap<NodeId, HostedNode>, node: NodeId) -> Result<&mut HostedNode, Problem> {
-    nodes.get_mut(&node).ok_or_else(|| ErrorCode::UnknownNode.with_message(format!("there is no {node} in this cluster")))
+    nodes
+        .get_mut(&node)
+        .ok_or_else(|| ErrorCode::UnknownNode.with_message(format!("there is no {node} in this cluster")))
 }

@@ -71,7 +71,9 @@ impl Connection {
     pub(super) async fn wait_until_verified(&self, deadline: Instant) -> Result<(), Rejection> {
         let skipped_index = self.verification.borrow().agreement.last_skipped_index();
         let is_verified = |Verification { agreement, has_started, .. }: &Verification| {
-            *has_started && agreement.disputed_index().is_none() && agreement.is_confirmed(Scope::Outputs, skipped_index)
+            *has_started
+                && agreement.disputed_index().is_none()
+                && agreement.is_confirmed(Scope::Outputs, skipped_index)
         };
         if self.wait_until(deadline, is_verified).await? {
             return Ok(());
@@ -199,7 +201,9 @@ impl Connection {
             };
             match action {
                 ReporterAction::Propose(control) => self.apply_internal(Command::new(control.encode())).await,
-                ReporterAction::Wait(Some(deadline)) => drop(timeout(clock.time_until(deadline), changes.changed()).await),
+                ReporterAction::Wait(Some(deadline)) => {
+                    drop(timeout(clock.time_until(deadline), changes.changed()).await)
+                }
                 ReporterAction::Wait(None) => drop(changes.changed().await),
             }
         }

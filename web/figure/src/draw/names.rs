@@ -80,7 +80,8 @@ fn draw_node_name(
     let role: String = if !has_two_lines {
         String::new()
     } else if is_wide {
-        let role = view_model::with_byzantine_remarks(&view_model::short_role(view, id, node), node.is_byzantine, false);
+        let role =
+            view_model::with_byzantine_remarks(&view_model::short_role(view, id, node), node.is_byzantine, false);
         if node.is_byzantine && role_font.width(&role) > max_width { "lies".into() } else { role }
     } else {
         conviction_mark.into()

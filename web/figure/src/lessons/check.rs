@@ -166,8 +166,9 @@ impl Slide {
 fn narration_lines(records: &[Record], protocol: ProtocolName) -> Vec<(Time, String)> {
     // The simulator numbers its records in order.
     let lookup = |id| records.get(records.binary_search_by_key(&id, |record| record.id).ok()?);
-    let is_printed =
-        |record: &&Record| matches!(record.body, Body::Event(_)) || narrate::event_line(record, protocol, lookup).is_some();
+    let is_printed = |record: &&Record| {
+        matches!(record.body, Body::Event(_)) || narrate::event_line(record, protocol, lookup).is_some()
+    };
     records
         .iter()
         .filter(is_printed)

@@ -7,8 +7,8 @@ use quorumscope_server::api::client::Client;
 use serde_json::json;
 
 use super::common::fixture::{Nodes, federated};
-use super::common::retries::{CLIENT_TIMEOUT, config_with_hung_nodes};
 use super::common::poll_until;
+use super::common::retries::{CLIENT_TIMEOUT, config_with_hung_nodes};
 
 /// Sends itself a message for each one that it receives.
 const ECHO_PROGRAM: &str = r#"(module (import "agent" "send" (func $send (param i32 i32 i32 i32)))

@@ -41,7 +41,8 @@ async fn upgraded_shard_reports_expiry_after_move() {
         .await
         .unwrap();
     let is_moved = |(group, _): &(GroupId, _)| *group == GroupId::Shard(1);
-    let (_, item) = poll_until(async || node.get(Scope::Sharded, "abc".into(), deadline).await.ok().filter(is_moved)).await;
+    let (_, item) =
+        poll_until(async || node.get(Scope::Sharded, "abc".into(), deadline).await.ok().filter(is_moved)).await;
 
     // The key keeps its TTL in the new group.
     node.barrier(Scope::Sharded, deadline).await.unwrap();
@@ -80,8 +81,10 @@ async fn barrier_queries_all_shards_at_once() {
     let mut barrier = std::pin::pin!(node.barrier(Scope::Sharded, deadline));
     assert!(futures_util::FutureExt::now_or_never(barrier.as_mut()).is_none());
     let has_served_both_barriers = |group: &&shards::GroupStatus| group.reading.observation.counters.reads == 2;
-    poll_until(async || (node.status().await.unwrap().iter().filter(has_served_both_barriers).count() == 4).then_some(()))
-        .await;
+    poll_until(async || {
+        (node.status().await.unwrap().iter().filter(has_served_both_barriers).count() == 4).then_some(())
+    })
+    .await;
 
     let expired_deadline = Instant::now() - Duration::from_secs(1);
     assert_eq!(node.barrier(Scope::Sharded, expired_deadline).await, Err(shards::RequestError::ReadTimedOut));

@@ -9,7 +9,7 @@ use quorumscope_server::api::client::Condition;
 use super::common::fixture::{Nodes, sharded};
 use super::common::reader::EventStreamReader;
 use super::common::values::listed_keys;
-use super::common::{bearer, send, poll_until};
+use super::common::{bearer, poll_until, send};
 
 /// The writes exceed the shard's history while the watcher is not reading, as they do within one turn of a busy node.
 #[tokio::test]

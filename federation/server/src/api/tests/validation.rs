@@ -1,7 +1,9 @@
 //! Tests that sharded nodes and federation nodes reject undeclared input.
 
 use super::common::fixture::{Nodes, federated, sharded};
-use super::common::validation::{assert_document_matches_routes, assert_served_paths_match_routes, rejects_unsupported_input};
+use super::common::validation::{
+    assert_document_matches_routes, assert_served_paths_match_routes, rejects_unsupported_input,
+};
 use crate::api::federation::FederationService;
 use crate::api::shards::ShardService;
 
