@@ -197,7 +197,7 @@ fn make_report(bounds: BoundOptions, search: &mut Search, stop_reason: StopReaso
         states,
         transitions,
         depth,
-        waiting,
+        waiting: queued,
         seconds,
         states_per_second: (states as f64 / seconds) as u64,
         megabytes: bytes >> 20,

@@ -368,7 +368,7 @@ impl FuzzedNode {
                     tags: Tags::new(),
                     payload: source.bytes().into(),
                 };
-                Input::Propose((0..bytes.below(4)).map(|_| proposal(source)).collect())
+                Input::Propose((0..source.below(4)).map(|_| proposal(source)).collect())
             }
             6 => {
                 let consistency = [ReadConsistency::Index, ReadConsistency::Lease, ReadConsistency::Stale]

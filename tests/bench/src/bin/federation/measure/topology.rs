@@ -21,7 +21,9 @@ const MEASURE_SECS: u64 = 5;
 /// The traffic that one node sends per second.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SendRate {
+    /// The number of messages.
     pub messages: u64,
+    /// The size of these messages.
     pub bytes: u64,
 }
 
