@@ -183,7 +183,7 @@ impl Connection {
     pub(super) async fn health_inputs(&self) -> Result<(Peers, ReplicaReading), Rejection> {
         let observation = self.observe().await?;
         let Some(peers) = self.peers.upgrade() else { return Err(Rejection::Stopped(self.replica.failure().await)) };
-        Ok((peers, ReplicaReading { group: None, observation: now: observation, disk: self.disk.clone() }))
+        Ok((peers, ReplicaReading { group: None, observation, disk: self.disk.clone() }))
     }
 
     async fn status(&self) -> Result<Status, Rejection> {
@@ -221,7 +221,7 @@ impl Connection {
             // A lasting stall is more informative than a momentary one, so it takes precedence.
             stall: observation.stall.or(not_ready.map(|(stall, _)| stall)).or(unverified),
             version: verification.agreement.version(),
-            upgrade_waits_for: verification.agreement.upgrade_waits_for(),
+            upgrade_waits_for: verification.agreement.voters_blocking_upgrade(),
             voters: observation.members.voters,
             learners: observation.members.learners,
             observers: observation.members.observers,

@@ -110,7 +110,7 @@ fn build_checkpoint(
     blank: Machine,
     disk: Option<&Disk>,
 ) -> Result<TakenSnapshot, StopReason> {
-    let checkpoint = state.make(blank)?;
+    let checkpoint = state.into_snapshot(blank)?;
     let _ = checkpoint.data.tree()?.root();
     if let Some(disk) = disk {
         stage_checkpoint(checkpoint.index, checkpoint.digest, &checkpoint.data, disk)?;

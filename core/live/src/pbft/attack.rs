@@ -211,7 +211,7 @@ impl Attacker {
                 self.forgeries.push((to, self.signed_prepare(node, conflicting_target(vote.subject))));
             }
         }
-        let is_convicted = node.machine().convicted().iter().any(|conviction| conviction.culprit == self.id);
+        let is_convicted = node.machine().convictions().iter().any(|conviction| conviction.culprit == self.id);
         if !is_convicted && let Some(slot) = self.take_next_slot(node) {
             for subject in [slot, conflicting_target(slot)] {
                 let prepare = self.signed_prepare(node, subject);
