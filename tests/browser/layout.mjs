@@ -95,7 +95,7 @@ export async function expectClusterVisible(page, message) {
 /** One hint or notice is shown, and it covers no content. */
 export async function expectCaptionClear(page, message) {
   const covers = ".hint, .notice";
-  const parts = `${CLUSTER}, .node .meter, .grid, .board, .log .row, .tree, .lane-name, .strip`;
+  const parts = `${CLUSTER}, .node .meter, .board, .log .row, .tree, .lane-name, .strip`;
   await untilStill(page);
   await expect(page.locator(covers).filter({ visible: true }), message).toHaveCount(1);
   // A retry would pass as soon as the notice expires.

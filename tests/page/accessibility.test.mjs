@@ -32,7 +32,7 @@ onScreens([DESKTOP, light(DESKTOP)], () => {
       await audit(page, `lecture mode, view ${key}`);
     }
     await lab.openAt("pbft-members", 1.9);
-    await audit(page, "grids");
+    await audit(page, "tallies");
   });
 });
 

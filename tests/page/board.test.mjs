@@ -1,14 +1,14 @@
-// Tests the board, which shows the messages that each replica has received.
+// Tests the tallies and the board, which show the votes that each replica has received.
 
 import { DESKTOP, PHONE, expect, onScreens, reducedMotion, test } from "../browser/fixtures.mjs";
 
 onScreens([DESKTOP, reducedMotion(PHONE)], () => {
   test("the board shows quorums and the block chain", async ({ lab, page }) => {
-    const grids = page.getByTestId(/^grid-/);
+    const tallies = page.getByTestId(/^tally-/);
     await lab.openAt("pbft-silent-primary", 0);
-    await lab.stepUntil(page.locator(".board .full"));
-    await expect(grids).toHaveCount(4);
-    await expect(grids.locator(".count")).toContainText([/^[12]\/3$/]);
+    await lab.stepUntil(page.locator('[data-testid^=tally-][aria-label*="✓ prepared"]').first());
+    await expect(page.locator('[data-testid^=tally-][aria-label*="has 2, needs 3"]')).not.toHaveCount(0);
+    await expect(page.locator(".log"), "the ring has the votes, so the logs are below it").toBeVisible();
     await lab.checkScreen("votes");
     if (!lab.isPhone) {
       await lab.openTool("inspector");
@@ -17,25 +17,23 @@ onScreens([DESKTOP, reducedMotion(PHONE)], () => {
     }
 
     await lab.seek(0.1);
-    await expect(grids.locator(".says")).toHaveText(Array(4).fill("view 0, primary n1"));
-    for (const grid of await grids.all()) {
-      await expect(grid.locator(".subject").first()).toHaveAttribute("aria-label", /^sequence number 1: 1 request, /);
-      await expect(grid.locator(".count", { hasText: /./ })).toHaveCount(2);
-      await expect(grid.locator(".heard").nth(4)).toBeAttached();
+    await expect(tallies).toHaveCount(4);
+    for (const tally of await tallies.all()) {
+      await expect(tally).toHaveAttribute("aria-label", /✓ committed\. prepare: 3 of 3, n1 \(pre-prepare\)/);
     }
 
     await lab.seek(1.2);
-    await lab.stepUntil(page.locator('.board [aria-label^="view 1: requested by"]'));
-    await expect(grids.first().and(page.getByTestId("grid-n1")).locator(".says")).toHaveText("not running");
-    await expect(grids.locator(".says")).toContainText([/^changing to view 1$/]);
+    await lab.stepUntil(page.locator('[aria-label*=" on view 1: "]').first());
     await lab.checkScreen("view change");
 
     await lab.showView("board");
     await expect(page.locator(".board.alone")).toBeVisible();
     await expect(page.locator(".ring")).toHaveCount(0);
+    await expect(page.getByTestId("votes-n1").locator(".says")).toHaveText("not running");
+    await expect(page.locator(".says")).toContainText([/^changing to view 1$/]);
     await lab.checkScreen("votes alone");
-    await page.getByTestId("grid-n3").locator("[role=button]").first().click();
-    await expect(page.getByTestId("grid-n3").locator("[aria-pressed=true]")).toBeAttached();
+    await page.getByTestId("votes-n3").locator("[role=button]").first().click();
+    await expect(page.getByTestId("votes-n3").locator("[aria-pressed=true]")).toBeAttached();
 
     await lab.openAt("hotstuff-silent-leader", 0.5);
     await expect(page.getByTestId("block").nth(2)).toBeAttached();
@@ -58,9 +56,11 @@ onScreens([DESKTOP, reducedMotion(PHONE)], () => {
 
 onScreens([DESKTOP, PHONE], () => {
   test("the hybrid's board shows rounds, threat and switch", async ({ lab, page }) => {
-    const headings = page.getByTestId(/^grid-/).locator(".says");
+    const headings = page.locator(".board .says");
     await lab.openAt("hybrid-under-attack", 0.9);
+    await lab.showView("board");
     await expect(headings).toHaveText(Array(4).fill("two-round, term 0, leader n1"));
+    await lab.showView("both");
     await expect(page.locator("[data-threat=none]")).toHaveCount(4);
     await lab.checkScreen("rounds");
     await lab.seek(1.5);
@@ -74,21 +74,20 @@ onScreens([DESKTOP, PHONE], () => {
     await lab.closeSheet();
     await lab.seek(5);
     await expect(page.getByTestId("mark-switch").first()).toContainText("switched to PBFT");
+    await lab.showView("board");
     await expect(headings).toContainText([/^PBFT: view /]);
     await lab.checkScreen("pbft");
   });
 });
 
-test("conflicting batches get letters and a legend", async ({ lab, page }) => {
-  const batches = page.locator(".batch");
-  await lab.openAt("pbft-two-liars", 1);
-  await expect(batches).toHaveCount(0);
-  await lab.seek(1.3);
-  for (const letter of [/^A$/, /^B$/]) await expect(batches).toContainText([letter]);
-  await expect(page.locator(".board .key").first()).toContainText("different batches");
+test("a vote for another request has a marked seat and a legend", async ({ lab, page }) => {
+  const deceived = page.getByTestId("tally-n4");
+  await lab.openAt("pbft-two-faced-primary", 0.545);
+  await expect(deceived).toHaveAttribute("aria-label", /has 2, needs 3.*n2 \(for another request\)/);
   await lab.checkScreen("with ring");
   await lab.showView("board");
-  await expect(page.locator(".board.alone .batch")).not.toHaveCount(0);
+  await expect(deceived).toContainText("≠");
+  await expect(page.locator(".board .key")).toContainText("voted for another");
   await lab.checkScreen("alone");
   await lab.click("theme");
   await lab.expectTheme("light");

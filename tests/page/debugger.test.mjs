@@ -72,11 +72,9 @@ test("PBFT's commit quorum marks its votes, and an idle breakpoint says so", asy
   await runUntil(lab, "committed.quorum");
   await expectOutcome(page, "committed.quorum", "passed");
   await expect(page.getByTestId("compared-vote")).toHaveCount(3);
-  await expect(page.getByTestId("grid-n1").getByTestId("compared-cell")).toHaveCount(3);
-  await expect(page.getByTestId("compared-cell")).toHaveCount(3);
+  await expect(page.getByTestId("compared-seat")).toHaveCount(3);
   await lab.showView("lanes");
-  // A replica's own vote is not a message.
-  await expect(page.getByTestId("compared-vote")).toHaveCount(2);
+  await expect(page.locator(".round").getByTestId("compared-seat")).toHaveCount(3);
   await lab.click("all-rules");
   await runUntil(lab, "pre-prepare.digest");
   await expect(page.locator(".step-status")).toContainText("does not reject anything");

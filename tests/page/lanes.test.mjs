@@ -10,7 +10,7 @@ onScreens([DESKTOP, reducedMotion(PHONE)], () => {
     for (const phase of ["pre-prepare", "prepare", "commit"])
       await expect(page.locator(`[data-step="s1 ${phase}"]`)).not.toHaveCount(0);
     await expect(page.getByTestId("flight").nth(19)).toBeAttached();
-    await expect(page.locator(".grid")).not.toHaveCount(0);
+    await expect(page.locator(".votes")).not.toHaveCount(0);
     await lab.checkScreen("pbft");
 
     await page.locator(".flight .reach").first().dispatchEvent("click");
@@ -85,7 +85,7 @@ test("the round view has one column per phase, and a link restores it", async ({
   await lab.openAt("pbft-normal-case", 0.137);
   await lab.showView("lanes");
   await expect.poll(phases).toEqual(PHASES);
-  await expect(page.getByTestId("tally-n2")).toHaveText("✓ preparedcommit 1/3");
+  await expect(page.getByTestId("tally-n2")).toHaveAttribute("aria-label", /✓ prepared\..*commit: 1 of 3/);
   await lab.checkScreen("round");
   await lab.open(await lab.share());
   await expect.poll(phases).toEqual(PHASES);

@@ -68,7 +68,7 @@ onScreens([PROJECTOR, light(PROJECTOR)], () => {
       await expect(page.locator(".board-only")).toBeVisible();
       await expectLarge(scenario);
       const areSideBySide = ([a, b]) => a.getCTM().f === b.getCTM().f && a.getCTM().e < b.getCTM().e;
-      await expect.poll(() => page.locator(".grid").evaluateAll(areSideBySide), scenario).toBe(true);
+      await expect.poll(() => page.locator(".votes").evaluateAll(areSideBySide), scenario).toBe(true);
     }
   });
 });

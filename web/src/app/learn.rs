@@ -16,8 +16,8 @@ use crate::parts::glossary::Glossary;
 use crate::parts::learn::{ListProps, PageProps, list, page};
 use crate::parts::part::memoized;
 use crate::parts::{board, table};
-use crate::scene::sides::is_weakened;
 use crate::scene::layout::Size;
+use crate::scene::sides::is_weakened;
 use crate::words::{learn as words, regions};
 
 /// The part of the lessons that the page shows.

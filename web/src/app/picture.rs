@@ -4,6 +4,7 @@ use quorumscope_figure::draw::cluster::Details;
 use quorumscope_figure::draw::logs;
 use quorumscope_figure::lessons::PageDisplay;
 use quorumscope_lab::presentation::view_model::{self, Board};
+use quorumscope_lab::view::View;
 use yew::prelude::*;
 
 use super::App;
@@ -154,8 +155,17 @@ impl App {
         memoized(props, lanes::lanes)
     }
 
-    /// Renders a run's board, or its logs if the log view is selected or the protocol has no board. The ring has the
-    /// tallies beside its nodes, so it gets the logs too.
+    /// Whether the table is the run's board, and not its logs. The ring has the tallies beside its nodes already.
+    fn shows_board(&self, view: &View) -> bool {
+        let views = self.model.shown_views();
+        match view_model::board(view, 1) {
+            Some(Board::Tallies(_)) => views != Views::Log && views != Views::Both,
+            Some(Board::Tree(_) | Board::Table(_)) => views != Views::Log,
+            None => false,
+        }
+    }
+
+    /// Renders a run's board or its logs.
     pub(super) fn render_table(&self, run: &Run, on_action: &Callback<Action>) -> Html {
         let view = run.cursor.view.clone();
         let views = self.model.shown_views();
@@ -164,12 +174,7 @@ impl App {
         let selection = inspecting_player.and_then(|player| player.selection);
         let compared = inspecting_player.and_then(Player::compared);
         let on_action = on_action.clone();
-        let shows_board = match view_model::board(&view, 1) {
-            Some(Board::Tallies(_)) => views != Views::Log && views != Views::Both,
-            Some(Board::Tree(_) | Board::Table(_)) => views != Views::Log,
-            None => false,
-        };
-        if shows_board {
+        if self.shows_board(&view) {
             let is_only_view = views == Views::Board;
             let weakened = run.scenario.parsed().is_some_and(is_weakened);
             memoized(board::Props { view, width, is_only_view, weakened, selection, compared, on_action }, board::board)

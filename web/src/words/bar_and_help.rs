@@ -218,7 +218,10 @@ pub mod help {
         ("squiggle", "another intervention: a pause, a cut link, a held message, a network change, a reconfiguration"),
         ("‖", "records are missing here"),
         ("arc around a node", "the time until its timer runs out"),
-        ("seats beside a node", "the votes that it has counted: solid if received, pale if in flight, crossed if rejected"),
+        (
+            "seats beside a node",
+            "the votes that it has counted: solid if received, pale if in flight, crossed if rejected",
+        ),
         ("square seat", "the primary's pre-prepare, which counts as its vote"),
         ("small ring", "a learner; with an eye, an observer; dotted, not a member"),
         ("+ − at a node", "during a membership change: votes only in the new (+) or old (−) configuration"),

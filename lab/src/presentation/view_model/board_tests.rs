@@ -1,13 +1,9 @@
-//! Tests that the board shows exactly the votes that replicas have received.
+//! Tests that the board matches the state of the replicas.
 
-use quorumscope_core::crypto::Hash256;
 use quorumscope_core::record::Endpoint;
 use quorumscope_core::types::{ClientId, NodeId, Time};
 
-use super::{
-    Board, Grid, Tree, VoteColumn, VoteMark, VoteProgress, board, board_name, possible_victims, targeted_endpoints,
-    threat_display,
-};
+use super::{Board, Topic, Tree, board, board_name, possible_victims, tally, targeted_endpoints, threat_display};
 use crate::scenario::{Run, Scenario};
 use crate::view::{Liveness, View};
 
@@ -18,7 +14,7 @@ const ATTACK: &str = include_str!("../../../../scenarios/hybrid-under-attack.tom
 const RAFT: &str = include_str!("../../../../scenarios/reads.toml");
 
 /// Runs a scenario until `until_ms` and calls `inspect` with the view after each event.
-fn run_and_inspect(toml: &str, until_ms: u64, mut inspect: impl FnMut(&View)) -> View {
+pub(super) fn run_and_inspect(toml: &str, until_ms: u64, mut inspect: impl FnMut(&View)) -> View {
     let scenario = Scenario::from_toml(toml).expect("the scenario can be read");
     let mut run = Run::new(&scenario).expect("the scenario can run");
     let mut view = View::default();
@@ -33,83 +29,11 @@ fn run_and_inspect(toml: &str, until_ms: u64, mut inspect: impl FnMut(&View)) ->
     }
 }
 
-fn board_grids(view: &View) -> Vec<Grid> {
-    match board(view, 8) {
-        Some(Board::Grids(grids)) => grids,
-        other => panic!("PBFT has grids, and here is {other:?}"),
-    }
-}
-
 fn board_tree(view: &View) -> Tree {
     match board(view, 8) {
         Some(Board::Tree(tree)) => tree,
         other => panic!("HotStuff has a tree, and here is {other:?}"),
     }
-}
-
-#[test]
-fn prepare_column_is_full_only_with_quorum() {
-    let mut partial_columns = 0;
-    let mut full_columns = 0;
-    let inspect = |view: &View| {
-        for grid in board_grids(view) {
-            for group in
-                grid.groups.iter().filter(|group| group.columns.len() == 3 && group.progress != VoteProgress::Done)
-            {
-                let has_quorum = |column: &VoteColumn| column.received() >= column.needed as usize;
-                for column in &group.columns {
-                    assert_eq!(column.marks.len(), 4);
-                    if column.has_quorum {
-                        full_columns += 1;
-                    } else if column.received() > 0 {
-                        partial_columns += 1;
-                    }
-                }
-                let [pre_prepare, prepare, _] = &group.columns[..] else { panic!("three phases") };
-                assert_eq!(prepare.has_quorum, pre_prepare.has_quorum && has_quorum(prepare), "{group:?}");
-                assert_eq!(group.progress == VoteProgress::Partial, prepare.has_quorum, "{group:?}");
-            }
-        }
-    };
-    run_and_inspect(PBFT, 900, inspect);
-    assert!(
-        partial_columns > 10 && full_columns > 10,
-        "the run shows quorums that grow: {partial_columns} {full_columns}"
-    );
-}
-
-#[test]
-fn primary_pre_prepare_counts_as_prepare() {
-    let view = run_and_inspect(PBFT, 100, |_| {});
-    let grids = board_grids(&view);
-    assert_eq!(grids.len(), 4);
-    for grid in &grids {
-        let group = grid.groups.last().expect("one request was ordered");
-        assert_eq!((group.label.as_str(), group.progress), ("s1", VoteProgress::Done), "{}", group.description);
-        assert_eq!(
-            group.columns[0].marks,
-            [VoteMark::Received, VoteMark::NotExpected, VoteMark::NotExpected, VoteMark::NotExpected]
-        );
-        assert_eq!(group.columns[1].marks[0], VoteMark::CarriedOver);
-        assert_eq!(group.columns[2].needed, 3);
-    }
-    assert_eq!(grids[0].description, "view 0, primary n1");
-}
-
-#[test]
-fn grid_shows_view_change_votes() {
-    let mut view_change_votes = 0;
-    let view = run_and_inspect(PBFT, 3_000, |view| {
-        for grid in board_grids(view) {
-            if let Some(group) = grid.groups.iter().find(|group| group.columns.len() == 1) {
-                view_change_votes = view_change_votes.max(group.columns[0].received());
-                assert_eq!(group.label, "view 1");
-            }
-        }
-    });
-    assert!(view_change_votes >= 2, "{view_change_votes} replicas requested view 1");
-    let crashed_grid = board_grids(&view).into_iter().find(|grid| !grid.up).expect("n1 has crashed");
-    assert_eq!((crashed_grid.node, crashed_grid.groups.len()), (NodeId(1), 0));
 }
 
 #[test]
@@ -159,56 +83,39 @@ fn tree_omits_blocks_of_crashed_nodes() {
 fn hybrid_leader_counts_votes_followers_see_certificates() {
     let mut partial_tallies = 0;
     let mut certificates = 0;
-    let mut heading = String::new();
     run_and_inspect(FAULT_FREE, 900, |view| {
-        for grid in board_grids(view).iter().filter(|grid| grid.up) {
-            heading.clone_from(&grid.description);
-            for group in grid.groups.iter().filter(|group| group.columns.len() == 3) {
-                let [append, acknowledged, commit] = &group.columns[..] else { panic!("three steps") };
-                assert!(append.has_quorum && append.received() == 1);
-                assert!(
-                    !commit.has_quorum || acknowledged.has_quorum,
-                    "no commit certificate without a prepare certificate"
-                );
-                assert!(!acknowledged.has_quorum || acknowledged.received() >= 3, "{group:?}");
-                assert_eq!(group.progress == VoteProgress::Done, commit.has_quorum);
-                let is_leader = grid.node == NodeId(1);
-                if is_leader && acknowledged.received() == 2 {
-                    partial_tallies += 1;
-                }
-                if !is_leader && acknowledged.received() == 3 {
-                    certificates += 1;
-                }
-                assert!(is_leader || acknowledged.received() != 2, "a follower sees only complete certificates");
+        for id in view.nodes.keys() {
+            let Some(tally) = tally(view, *id, None, false) else { continue };
+            let acknowledgements = tally.rows[0].count();
+            let is_leader = *id == NodeId(1);
+            if is_leader && acknowledgements == 2 {
+                partial_tallies += 1;
             }
+            if !is_leader && acknowledgements == 3 {
+                certificates += 1;
+            }
+            assert!(is_leader || acknowledgements != 2, "a follower sees only complete certificates");
         }
     });
     assert!(partial_tallies > 0 && certificates > 0, "{partial_tallies} {certificates}");
-    assert_eq!(heading, "two-round, term 0, leader n1");
 }
 
 #[test]
-fn hybrid_grid_names_current_instance() {
+fn hybrid_board_names_current_instance() {
     let mut instances = Vec::new();
-    let mut alarms = 0;
-    let mut stops = 0;
+    let mut switch_rows = Vec::new();
     run_and_inspect(ATTACK, 6_500, |view| {
-        for grid in board_grids(view).into_iter().filter(|grid| grid.node == NodeId(2)) {
-            for group in &grid.groups {
-                match group.label.as_str() {
-                    "alarm" => alarms = alarms.max(group.columns[0].received()),
-                    "stop" => stops = stops.max(group.columns[0].received()),
-                    _ => {}
-                }
-            }
-            let instance = grid.description.split([':', ',']).next().unwrap_or_default().to_owned();
-            if instances.last() != Some(&instance) {
-                instances.push(instance);
-            }
+        if let Some(tally) = tally(view, NodeId(2), Some(Topic::ModeSwitch), false) {
+            switch_rows.push(tally.rows[0].label.clone());
         }
+        let Some(Board::Tallies(replicas)) = board(view, 1) else { return };
+        let (_, activity) = &replicas[1];
+        instances.push(activity.split([':', ',']).next().unwrap_or_default().to_owned());
     });
-    assert_eq!(instances, ["two-round", "switching", "PBFT"].map(String::from), "one after the other");
-    assert!(alarms >= 1 && stops >= 3, "{alarms} alarms, {stops} stop statements");
+    instances.dedup();
+    switch_rows.dedup();
+    assert_eq!(instances, ["two-round", "switching", "PBFT"], "one after the other");
+    assert_eq!(switch_rows, ["alarms", "stopped"]);
 }
 
 #[test]
@@ -245,56 +152,7 @@ fn raft_has_no_vote_board() {
     assert!(board_name(&run_and_inspect(PBFT, 1, |_| {})).is_some());
 }
 
-const TWO_BYZANTINE: &str = include_str!("../../../../scenarios/pbft-two-liars.toml");
 const STANDBY: &str = include_str!("../../../../scenarios/hotstuff-members.toml");
-
-/// A batch in one replica's grid.
-struct BoardBatch {
-    position: String,
-    node: NodeId,
-    hash: Hash256,
-    letter: Option<char>,
-}
-
-fn board_batches(view: &View) -> Vec<BoardBatch> {
-    let mut batches = Vec::new();
-    for grid in board_grids(view) {
-        for group in grid.groups {
-            if let Some(hash) = group.hash {
-                batches.push(BoardBatch { position: group.label, node: grid.node, hash, letter: group.batch });
-            }
-        }
-    }
-    batches
-}
-
-#[test]
-fn only_conflicting_batches_get_distinct_letters() {
-    let hybrid = TWO_BYZANTINE.replace("protocol = \"pbft\"", "protocol = \"hybrid\"");
-    // The scenario's expectations hold only for PBFT.
-    let hybrid = hybrid.split("[[expect]]").next().expect("there is a part before").to_owned();
-    for toml in [TWO_BYZANTINE, hybrid.as_str()] {
-        let mut conflicts = 0;
-        run_and_inspect(toml, 1_500, |view| {
-            let batches = board_batches(view);
-            for BoardBatch { position, node, hash, letter } in &batches {
-                let at_same_position = || batches.iter().filter(|other| other.position == *position);
-                let has_conflict = at_same_position().any(|other| other.hash != *hash);
-                assert_eq!(letter.is_some(), has_conflict, "{position} at {node}");
-                if has_conflict {
-                    conflicts += 1;
-                    for other in at_same_position() {
-                        assert_eq!(other.hash == *hash, other.letter == *letter, "{position} at {node}");
-                    }
-                }
-            }
-        });
-        assert!(conflicts > 0, "the replicas hold different batches: {toml}");
-    }
-
-    // Without equivocation, no batch has a letter.
-    run_and_inspect(PBFT, 900, |view| assert!(board_batches(view).iter().all(|batch| batch.letter.is_none())));
-}
 
 #[test]
 fn tree_excludes_non_voters() {

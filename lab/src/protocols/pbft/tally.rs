@@ -69,7 +69,8 @@ fn conflicting_commit<'a>(view: &View, node: &'a NodeView) -> Option<&'a CommitC
     if view.violations.is_empty() {
         return None;
     }
-    let is_peer = |other: &&NodeView| !other.is_byzantine && other.status.term.instance() == node.status.term.instance();
+    let is_peer =
+        |other: &&NodeView| !other.is_byzantine && other.status.term.instance() == node.status.term.instance();
     let is_contradicted = |own: &&CommitCertificate| {
         let peers = view.nodes.values().filter(is_peer).filter_map(batches::hard_state);
         let mut proofs = peers.filter_map(|hard| commit_certificate(hard, own.subject.sequence));

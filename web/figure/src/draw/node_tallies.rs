@@ -144,7 +144,8 @@ impl NodeTallies {
         let center = layout.final_position(node).unwrap_or_default();
         // The line ends inside the box, because the box has round corners.
         let inside = bounds.grown(-layout.space.font_size / 2.0);
-        let end = Point::new(center.x.max(inside.from.x).min(inside.to.x), center.y.max(inside.from.y).min(inside.to.y));
+        let end =
+            Point::new(center.x.max(inside.from.x).min(inside.to.x), center.y.max(inside.from.y).min(inside.to.y));
         let start = center.towards(end, layout.radius / center.distance(end));
         self.stems.push(Shape::line(start, end, stroke(colour, 1.3)));
         self.shapes.push(shape.key(node.to_string()).selects(Selection::Node(node)));
@@ -194,7 +195,8 @@ fn find_space(node: NodeId, size: Size, layout: &Layout, occupancy: &Occupancy) 
 /// The box of `size` that touches a circle around `center` in the unit `direction`, moved into `picture`.
 fn box_beside(center: Point, direction: Point, radius: f64, size: Size, picture: Bounds) -> Bounds {
     // Near an axis the box slides along the circle. Elsewhere it touches the circle with a corner.
-    let shift = |component: f64, length: f64| component * radius + ((2.0 * component).clamp(-1.0, 1.0) - 1.0) * length / 2.0;
+    let shift =
+        |component: f64, length: f64| component * radius + ((2.0 * component).clamp(-1.0, 1.0) - 1.0) * length / 2.0;
     let left = (center.x + shift(direction.x, size.width)).min(picture.to.x - size.width).max(picture.from.x);
     let top = (center.y + shift(direction.y, size.height)).min(picture.to.y - size.height).max(picture.from.y);
     Bounds::new(Point::new(left, top), size.width, size.height)

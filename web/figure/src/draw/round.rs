@@ -33,7 +33,15 @@ const CROWDED_COLUMN: usize = 30;
 /// Draws the whole round, leaving `reserved` pixels free to the right of the title. `weakened` means that quorums are one
 /// vote too small.
 #[must_use]
-pub fn draw(view: &View, chart: &Chart, size: Size, reserved: f64, time: Micros, pace: Pace, weakened: bool) -> Vec<Shape> {
+pub fn draw(
+    view: &View,
+    chart: &Chart,
+    size: Size,
+    reserved: f64,
+    time: Micros,
+    pace: Pace,
+    weakened: bool,
+) -> Vec<Shape> {
     let layout = RoundLayout::new(size, reserved, view, chart, time);
     let mut shapes = static_layer(chart, &layout, None);
     shapes.extend(progress_layer(chart, &layout, time, pace));
@@ -44,7 +52,14 @@ pub fn draw(view: &View, chart: &Chart, size: Size, reserved: f64, time: Micros,
 /// Draws the parts that depend on `view`: the lane names and each node's tally, in which the votes in
 /// `compared` are marked.
 #[must_use]
-pub fn state_layer(view: &View, chart: &Chart, layout: &RoundLayout, selection: Option<Selection>, weakened: bool, compared: Option<&Compared>) -> Vec<Shape> {
+pub fn state_layer(
+    view: &View,
+    chart: &Chart,
+    layout: &RoundLayout,
+    selection: Option<Selection>,
+    weakened: bool,
+    compared: Option<&Compared>,
+) -> Vec<Shape> {
     let mut shapes = names::draw(view, &layout.frame, selection.and_then(Selection::node));
     for (id, _) in view.nodes.iter().filter(|(_, node)| node.is_byzantine) {
         let Some(y) = layout.frame.y(Endpoint::Node(*id)) else { continue };

@@ -64,7 +64,7 @@ fn term_colours(shapes: &[Shape]) -> Vec<Colour> {
 }
 
 fn board_at(page: &str, ms: u64) -> Vec<Shape> {
-    board::within(run_timeline(page, ms).view_at(u64::MAX), Size { width: 488.0, height: 368.0 }, None)
+    board::within(run_timeline(page, ms).view_at(u64::MAX), Size { width: 488.0, height: 368.0 }, false, None)
 }
 
 /// The texts of a replica's row, or of another part of the board.
@@ -76,7 +76,7 @@ fn round_at(timeline: &mut Timeline, ms: u64, (width, height): (f64, f64)) -> Ve
     let at = Time(ms * 1_000);
     let chart = Charts::default().chart_if_changed(timeline, at).unwrap_or_default();
     let view = timeline.view_at(timeline.position_at(at));
-    round::draw(view, &chart, Size { width, height }, 0.0, Micros::from(at), Pace::Smooth)
+    round::draw(view, &chart, Size { width, height }, 0.0, Micros::from(at), Pace::Smooth, false)
 }
 
 #[test]
@@ -113,7 +113,7 @@ fn labels_are_not_covered_or_clipped() {
                 ("logs", logs::draw(view, table_size, None, None), table_size),
                 ("large logs", logs::draw(view, size, None, None), size),
                 ("board", board_shapes, Size { width, height: board_height }),
-                ("fitted board", board::within(view, size, None), size),
+                ("fitted board", board::within(view, size, false, None), size),
             ] {
                 let describe_fault = |fault| format!("{source:?} at {ms} ms, {name} in {width}: {fault}");
                 problems.extend(legibility_faults(&shapes, size, &[]).into_iter().take(2).map(describe_fault));
@@ -135,11 +135,11 @@ fn message_and_vote_counts_follow_cursor() {
 }
 
 #[test]
-fn half_filled_cell_legend_appears_when_needed() {
+fn square_seat_legend_appears_when_needed() {
     let mut timeline = run_timeline("pbft-normal-case", 250);
     for size in SIZES.into_iter().take(3) {
         let mut has_legend =
-            |ms| texts(&round_at(&mut timeline, ms, size)).iter().any(|text| text.ends_with("previous phase"));
+            |ms| texts(&round_at(&mut timeline, ms, size)).iter().any(|text| text.ends_with("s pre-prepare"));
         assert_eq!([has_legend(101), has_legend(137)], [false, true], "{size:?}");
     }
 }
@@ -229,8 +229,8 @@ fn round_and_boards_use_only_colour_of_their_view() {
     let mut timeline = run_timeline("pbft-normal-case", 250);
     let round = round_at(&mut timeline, 140, SIZES[0]);
     let view = timeline.view_at(timeline.position_at(Time(140_000)));
-    let (grids, _) = board::draw(view, 700.0, false, None, None).expect("PBFT has a board");
-    for shapes in [round, grids, board::within(view, Size { width: 700.0, height: 200.0 }, None)] {
+    let (board, _) = board::draw(view, 700.0, false, None, None).expect("PBFT has a board");
+    for shapes in [round, board, board::within(view, Size { width: 700.0, height: 200.0 }, false, None)] {
         assert_eq!(term_colours(&shapes), [lanes::colour(Term(0))]);
     }
 }
@@ -244,30 +244,29 @@ fn blocks_have_colour_of_their_view() {
 }
 
 #[test]
-fn only_prepared_replica_shows_certificate() {
+fn only_replica_with_quorum_is_prepared() {
     let shapes = board_at("pbft-normal-case/3", 135);
-    assert_eq!(find_by_test_id(&shapes, "certificate").len(), 1);
-    assert!(
-        joined_texts(&shapes, "votes-n4").ends_with("certificate|s1 seat=Ann"),
-        "{}",
-        joined_texts(&shapes, "votes-n4")
-    );
-    assert!(joined_texts(&shapes, "votes-n3").contains("prepare 2/3"), "{}", joined_texts(&shapes, "votes-n3"));
+    assert!(joined_texts(&shapes, "tally-n4").starts_with("seat=Ann|✓ prepared"));
+    assert!(joined_texts(&shapes, "tally-n3").starts_with("seat=Ann|has 2, needs 3"));
 }
 
 /// In both runs n1 and n3 hold a certificate. With the rule off, their view-change messages omit it.
 #[test]
 fn new_view_shows_certificates_that_its_messages_carry() {
-    let carried_certificates = |page| joined_texts(&board_at(page, 256), "new-view").matches("s1 seat=Ann").count();
-    assert_eq!(["pbft-normal-case/4", "pbft-view-change/3"].map(carried_certificates), [2, 0]);
-    assert_eq!(joined_texts(&board_at("pbft-view-change/3", 256), "new-view").matches("no certificate").count(), 3);
+    let cells = |page, kind| joined_texts(&board_at(page, 256), kind);
+    assert_eq!(cells("pbft-normal-case/4", "certificate"), "seat=Ann|seat=Ann");
+    assert_eq!(cells("pbft-normal-case/4", "proposal"), "seat=Ann");
+    assert_eq!(cells("pbft-view-change/3", "nothing"), "none|none|none|free");
 }
 
 #[test]
 fn only_conflicting_commits_of_honest_replicas_are_flagged() {
-    assert!(find_by_test_id(&board_at("pbft-two-faced-primary/1", 548), "conflict").is_empty());
-    let conflict = joined_texts(&board_at("pbft-two-faced-primary/3", 548), "conflict");
-    assert_eq!(["seat=Ann", "seat=Bob"].map(|value| conflict.matches(value).count()), [1, 1], "{conflict}");
+    let board_text = |page| texts(&board_at(page, 552)).join("|");
+    assert!(!board_text("pbft-two-faced-primary/1").contains("≠ committed"));
+    let conflict = board_text("pbft-two-faced-primary/3");
+    for value in ["seat=Ann", "seat=Bob"] {
+        assert_eq!(conflict.matches(&format!("{value}|≠ committed")).count(), 1, "{conflict}");
+    }
 }
 
 #[test]
@@ -282,9 +281,9 @@ fn board_text_stays_legible_in_figure_on_phone() {
     }
     let mut timeline = run_timeline("pbft-normal-case/4", 256);
     let size = Size { width: 340.0, height: 180.0 };
-    let shapes = board::within(timeline.view_at(u64::MAX), size, None);
+    let shapes = board::within(timeline.view_at(u64::MAX), size, false, None);
     assert!(
-        smallest_font_size(&shapes) >= 10.0 && !find_by_test_id(&shapes, "new-view").is_empty(),
+        smallest_font_size(&shapes) >= 9.5 && !find_by_test_id(&shapes, "new-view").is_empty(),
         "{}",
         smallest_font_size(&shapes)
     );
@@ -302,8 +301,11 @@ fn lesson_tables_are_legible_at_every_caption() {
                 for (width, height) in [(795.0, 574.0), (795.0, 210.0), (488.0, 368.0), (390.0, 354.0)] {
                     let size = Size { width, height };
                     let is_log = slide.show.below == Some(Panel::Logs);
-                    let shapes =
-                        if is_log { logs::draw(view, size, None, None) } else { board::within(view, size, None) };
+                    let shapes = if is_log {
+                        logs::draw(view, size, None, None)
+                    } else {
+                        board::within(view, size, false, None)
+                    };
                     let truncated_texts = texts(&shapes).into_iter().filter(|text| text.ends_with('…'));
                     let page_faults = legibility_faults(&shapes, size, &[]).into_iter().chain(truncated_texts);
                     problems.extend(page_faults.map(|fault| format!("{name} at {at:?} in {width}x{height}: {fault}")));

@@ -5,7 +5,9 @@ use quorumscope_core::types::{LogIndex, NodeId, Term, Time};
 use quorumscope_lab::presentation::lanes::{Flight, FlightEnd};
 use quorumscope_lab::presentation::members::MemberStatus;
 use quorumscope_lab::presentation::snapshots::SnapshotContents;
-use quorumscope_lab::presentation::view_model::{self, Cell, Glyph, LogNote, MessageKind, NewViewTable, Report, ReportColumn, Seat, ShownValue, Standing, Tally};
+use quorumscope_lab::presentation::view_model::{
+    self, Cell, Glyph, LogNote, MessageKind, NewViewTable, Report, ReportColumn, Seat, ShownValue, Standing, Tally,
+};
 use quorumscope_lab::view::View;
 
 use crate::scene::geometry::FixedDecimal;

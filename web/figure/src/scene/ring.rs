@@ -10,9 +10,7 @@ use quorumscope_lab::check::property::{
     AGREEMENT, ELECTION_SAFETY, LEADER_COMPLETENESS, LOG_MATCHING, STATE_MACHINE_SAFETY,
 };
 use quorumscope_lab::presentation::members::MemberStatus;
-use quorumscope_lab::presentation::view_model::{
-    self, Conflict, RingStyle, RoleDisplay, ThreatDisplay,
-};
+use quorumscope_lab::presentation::view_model::{self, Conflict, RingStyle, RoleDisplay, ThreatDisplay};
 use quorumscope_lab::protocols::ProtocolName;
 use quorumscope_lab::view::{Liveness, NodeView, View, Violation};
 
@@ -291,10 +289,8 @@ pub fn status_name(liveness: Liveness) -> &'static str {
 
 #[cfg(test)]
 mod tests {
-    use quorumscope_core::protocols::raft::{HardState, Message, RequestVoteReply};
-    use quorumscope_core::record::AnyMessage;
-    use quorumscope_core::types::{RecordId, Time};
-    use quorumscope_lab::view::MessageView;
+    use quorumscope_core::protocols::raft::HardState;
+    use quorumscope_core::types::Time;
 
     use super::*;
     use crate::scene::layout::Size;

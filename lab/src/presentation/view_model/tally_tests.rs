@@ -1,0 +1,278 @@
+//! Tests that tallies and the table of a new view agree with the nodes' state and with the messages that have arrived.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use quorumscope_core::crypto::Hash256;
+use quorumscope_core::membership::Membership;
+use quorumscope_core::protocols::pbft::{Message, ReplicaStatus};
+use quorumscope_core::record::{AnyMessage, Body, Detail, Endpoint, Record, Role};
+use quorumscope_core::rules::Rule;
+use quorumscope_core::types::{NodeId, Sequence, Term};
+
+use super::board_tests::run_and_inspect;
+use super::{NewViewTable, Report, Seat, SeatRow, Standing, Tally, Topic, VotePhase, new_view_table, tally};
+use crate::protocols::ProtocolName;
+use crate::protocols::pbft::batches;
+use crate::scenario::{Run, Scenario, lecture_run};
+use crate::view::{Content, NodeView, View};
+
+/// Identifies a PBFT vote by its receiver, its sender, whether it is a commit, its view and its sequence number.
+type VoteKey = (NodeId, NodeId, bool, Term, Sequence);
+
+/// Follows a run, and checks a node's tally whenever its status changes.
+#[derive(Default)]
+struct Audit {
+    view: View,
+    is_weakened: bool,
+    delivered_votes: BTreeMap<VoteKey, Vec<Hash256>>,
+    /// The labels of the rows that have been checked, so that a test can tell that it has seen them.
+    seen_labels: BTreeSet<String>,
+}
+
+impl Audit {
+    fn of_run(scenario: &Scenario, is_weakened: bool) -> Self {
+        let mut audit = Self { is_weakened, ..Self::default() };
+        let mut run = Run::new(scenario).expect("the scenario is valid");
+        run.set_lenient(true);
+        run.run_until(scenario.until);
+        for record in &run.take_records() {
+            audit.note_delivery(record);
+            audit.view.fold(record);
+            if let (Body::Status(_), Some(id)) = (&record.body, record.node) {
+                audit.check_node(id);
+            }
+        }
+        audit
+    }
+
+    fn note_delivery(&mut self, record: &Record) {
+        let Body::Delivered { message } = record.body else { return };
+        let Some(key) = self.view.resolve_copy(message, record.at) else { return };
+        let message = &self.view.messages[&key];
+        let (Endpoint::Node(from), Endpoint::Node(to)) = (message.from, message.to) else { return };
+        let (is_commit, target) = match &message.content {
+            Content::Peer(AnyMessage::Pbft(Message::Prepare(vote))) => (false, vote.subject),
+            Content::Peer(AnyMessage::Pbft(Message::Commit(vote))) => (true, vote.subject),
+            _ => return,
+        };
+        self.delivered_votes.entry((to, from, is_commit, target.view, target.sequence)).or_default().push(target.hash);
+    }
+
+    fn check_node(&mut self, id: NodeId) {
+        let view = &self.view;
+        let node = &view.nodes[&id];
+        let case = format!("{}, {id} at {} µs", view.name, view.at.0);
+        if let Some(table) = new_view_table(view, id) {
+            check_table(&table, node, &case);
+            self.seen_labels.insert("table".into());
+        }
+        let Some(tally) = tally(view, id, None, self.is_weakened) else {
+            assert!(!matches!(node.status.role, Role::Candidate), "{case}: a candidate has no tally");
+            return;
+        };
+        let case = format!("{case}: {tally:?}");
+        assert!(!node.is_byzantine && !tally.subject.is_empty(), "{case}");
+
+        self.check_numbers(&tally, &case);
+        match node.status.detail.as_deref() {
+            None | Some(Detail::Paxos(_)) => check_candidate(&tally, node, &case),
+            Some(Detail::Pbft(replica)) => self.check_replica(id, &tally, replica, &case),
+            Some(Detail::HotStuff(replica)) if tally.standing == Standing::Reached("QC") => {
+                assert_eq!(tally.term.within_instance(), replica.high.view, "{case}");
+            }
+            Some(Detail::HotStuff(_)) => check_candidate(&tally, node, &case),
+            Some(Detail::Hybrid(replica)) => {
+                if let (Topic::Batch(sequence), Some(rounds)) = (tally.topic, &replica.rounds) {
+                    let link = rounds.links.iter().find(|link| link.sequence == sequence).expect(&case);
+                    assert_eq!(counted(&tally.rows[0]), link.acknowledged, "{case}");
+                    assert_eq!(counted(&tally.rows[1]), link.named, "{case}");
+                    assert_eq!(tally.standing == Standing::Reached("committed"), link.committed, "{case}");
+                }
+            }
+        }
+        for row in tally.rows {
+            if row.seats.iter().any(|(_, seat)| *seat == Seat::OtherVote) {
+                self.seen_labels.insert("other vote".into());
+            }
+            self.seen_labels.insert(row.label);
+        }
+    }
+
+    /// Computes the quorum from the papers' formulas, and compares the standing with the seats.
+    fn check_numbers(&self, tally: &Tally, case: &str) {
+        let voter_count = self.view.voters.len() as u32;
+        let max_faulty = if self.view.is_bft() { (voter_count - 1) / 3 } else { 0 };
+        let quorum = (voter_count + max_faulty) / 2 + 1 - u32::from(self.is_weakened);
+        for row in &tally.rows {
+            assert!(row.seats.iter().map(|(voter, _)| voter).eq(&self.view.voters), "{case}");
+            assert_eq!(row.needed, if row.label == "alarms" { max_faulty + 1 } else { quorum }, "{case}");
+        }
+
+        let first_row = &tally.rows[0];
+        match tally.standing {
+            Standing::Short { has, needs, .. } => {
+                assert!(has < needs && has as usize == counted(first_row).len() && needs == first_row.needed, "{case}");
+            }
+            Standing::Reached(_) | Standing::Conflict => {
+                // A peer's commit certificate reaches the hard state only when its batch is executed.
+                let lacks_certificate =
+                    matches!(tally.topic, Topic::Batch(sequence) if tally.subject == sequence.to_string());
+                assert!(lacks_certificate || tally.rows.iter().any(SeatRow::has_quorum), "{case}");
+            }
+            Standing::Waiting(_) => {}
+        }
+    }
+
+    fn check_replica(&self, id: NodeId, tally: &Tally, replica: &ReplicaStatus, case: &str) {
+        let sequence = match tally.topic {
+            Topic::Batch(sequence) if tally.rows.len() == 2 => sequence,
+            Topic::Checkpoint => {
+                assert_eq!(counted(&tally.rows[0]), replica.checkpoint_signers, "{case}");
+                assert_eq!(
+                    tally.standing == Standing::Reached("stable"),
+                    replica.checkpoint == replica.stable,
+                    "{case}"
+                );
+                return;
+            }
+            Topic::Leader if !replica.view_changes.is_empty() => {
+                assert_eq!(counted(&tally.rows[0]), replica.view_changes, "{case}");
+                return;
+            }
+            Topic::Batch(_) | Topic::Leader | Topic::Block | Topic::ModeSwitch => return,
+        };
+
+        let slot = replica.slots.iter().find(|slot| slot.sequence == sequence).expect(case);
+        assert_eq!(counted(&tally.rows[0]), slot.prepares, "{case}");
+        assert_eq!(counted(&tally.rows[1]), slot.commits, "{case}");
+        assert_eq!(tally.standing == Standing::Reached("prepared"), slot.prepared && !slot.committed, "{case}");
+        assert_eq!(tally.standing == Standing::Reached("committed"), slot.committed, "{case}");
+
+        for row in &tally.rows {
+            let is_commit = row.phase == Some(VotePhase::Commit);
+            for (voter, seat) in &row.seats {
+                let key = (id, *voter, is_commit, replica.view, sequence);
+                let digests = self.delivered_votes.get(&key).cloned().unwrap_or_default();
+                let is_true = match seat {
+                    Seat::Vote => {
+                        *voter == id || digests.iter().any(|digest| slot.hash.is_none_or(|own| own == *digest))
+                    }
+                    Seat::OtherVote => digests.iter().any(|digest| Some(*digest) != slot.hash),
+                    Seat::Proposal => Some(*voter) == replica.primary && !is_commit,
+                    Seat::Empty => true,
+                    Seat::InFlight | Seat::Rejection => false,
+                };
+                assert!(is_true, "{case}: the seat of {voter}");
+            }
+        }
+    }
+}
+
+fn counted(row: &SeatRow) -> Vec<NodeId> {
+    row.seats.iter().filter(|(_, seat)| seat.counts()).map(|(voter, _)| *voter).collect()
+}
+
+fn check_candidate(tally: &Tally, node: &NodeView, case: &str) {
+    for (voter, seat) in &tally.rows[0].seats {
+        assert_eq!(*seat == Seat::Vote, node.status.votes.contains(&(*voter, true)), "{case}");
+        assert_eq!(*seat == Seat::Rejection, node.status.votes.contains(&(*voter, false)), "{case}");
+    }
+}
+
+fn check_table(table: &NewViewTable, primary: &NodeView, case: &str) {
+    let new_view = batches::hard_state(primary).and_then(|hard| hard.new_view.as_ref()).expect(case);
+    let shown_count: u64 = table.columns.iter().map(|column| column.last.0 - column.first.0 + 1).sum();
+    assert_eq!(shown_count as usize, new_view.pre_prepares.len().max(1), "{case}");
+
+    for column in &table.columns {
+        for (change, report) in new_view.view_changes.iter().zip(&column.reports) {
+            let mut sequences = change.prepared.iter().map(|prepared| prepared.subject.sequence);
+            let has_certificate = sequences.any(|sequence| column.first <= sequence && sequence <= column.last);
+            assert_eq!(*report != Report::Nothing, has_certificate, "{case}: {table:?}");
+        }
+        let batches = column.reports.iter().filter_map(|report| match report {
+            Report::Batch { label, term } => Some((term, label)),
+            Report::Nothing | Report::Matching { .. } => None,
+        });
+        if let Some((_, latest)) = batches.max() {
+            assert!(matches!(&column.proposal, Report::Batch { label, .. } if label == latest), "{case}: {table:?}");
+        }
+    }
+}
+
+#[test]
+fn tallies_of_lecture_runs_match_node_state() {
+    let mut seen_labels = BTreeSet::new();
+    for seed in crate::sweep::seeds(0..300) {
+        seen_labels.append(&mut Audit::of_run(&lecture_run(seed), false).seen_labels);
+    }
+    for label in ["prepare", "commit", "signed by", "votes", "promises", "ack"] {
+        assert!(seen_labels.contains(label), "no run shows {label}: {seen_labels:?}");
+    }
+}
+
+#[test]
+fn weakened_tallies_need_one_vote_less() {
+    for (protocol, rule) in [(ProtocolName::Raft, Rule::MajorityQuorum), (ProtocolName::Pbft, Rule::PbftQuorum)] {
+        let document = format!("protocol = '{}'\nnodes = 5\nuntil = '500ms'\n[[client]]\nid = 'c1'", protocol.name());
+        let scenario = Scenario { rules_off: vec![rule], ..Scenario::from_toml(&document).expect("a scenario") };
+        assert!(!Audit::of_run(&scenario, true).seen_labels.is_empty());
+    }
+}
+
+const TWO_FACED_PRIMARY: &str = include_str!("../../../../scenarios/pbft-two-faced-primary.toml");
+const SILENT_PRIMARY: &str = include_str!("../../../../scenarios/pbft-silent-primary.toml");
+
+#[test]
+fn lie_and_view_change_match_node_state() {
+    for (document, label) in
+        [(TWO_FACED_PRIMARY, "other vote"), (SILENT_PRIMARY, "asked by"), (SILENT_PRIMARY, "table")]
+    {
+        let audit = Audit::of_run(&Scenario::from_toml(document).expect("a scenario"), false);
+        assert!(audit.seen_labels.contains(label), "{label}: {:?}", audit.seen_labels);
+    }
+}
+
+/// The primary proposes one request to n2 and n3, and another to n4.
+#[test]
+fn deceived_backup_cannot_reach_quorum() {
+    let view = run_and_inspect(TWO_FACED_PRIMARY, 545, |_| {});
+    let deceived = tally(&view, NodeId(4), None, false).expect("n4 has a pre-prepare");
+    let seats: Vec<Seat> = deceived.rows[0].seats.iter().map(|(_, seat)| *seat).collect();
+    assert_eq!(seats, [Seat::Proposal, Seat::OtherVote, Seat::OtherVote, Seat::Vote]);
+    assert_eq!(deceived.standing, Standing::Short { has: 2, needs: 3, is_lost: true });
+
+    let other = tally(&view, NodeId(2), None, false).expect("n2 has a pre-prepare");
+    assert!(matches!(other.standing, Standing::Reached(_)) && other.subject != deceived.subject, "{other:?}");
+    assert_eq!(tally(&view, NodeId(1), None, false), None);
+}
+
+#[test]
+fn joint_candidate_needs_both_majorities() {
+    let nodes = |numbers: [u32; 3]| numbers.map(NodeId).to_vec();
+    let members = Membership { outgoing: nodes([1, 2, 3]), voters: nodes([3, 4, 5]), ..Membership::default() };
+    let standing = |votes: &[(u32, bool)]| {
+        let votes: Vec<(NodeId, bool)> =
+            votes.iter().map(|(voter, is_granted)| (NodeId(*voter), *is_granted)).collect();
+        Tally::of_candidate(String::new(), "votes", Term(1), &members, &votes, false).standing
+    };
+    assert_eq!(standing(&[(1, true), (3, true)]), Standing::Short { has: 1, needs: 2, is_lost: false });
+    assert_eq!(standing(&[(1, false), (2, false)]), Standing::Short { has: 0, needs: 2, is_lost: true });
+    assert_eq!(standing(&[(1, true), (3, true), (4, true)]), Standing::Reached("a majority"));
+}
+
+#[test]
+fn granted_vote_is_in_flight_before_it_counts() {
+    let mut seats = Vec::new();
+    run_and_inspect(
+        "nodes = 5\nstep = [{ at = '1ms', timeout = 'n1' }]\nprotocol-config.pre_vote = false",
+        100,
+        |view| {
+            if let Some(tally) = tally(view, NodeId(1), None, false) {
+                seats.extend(tally.rows[0].seats.iter().skip(1).map(|(_, seat)| *seat));
+            }
+        },
+    );
+    let first = |wanted: Seat| seats.iter().position(|seat| *seat == wanted).expect("the election has such a seat");
+    assert!(first(Seat::Empty) < first(Seat::InFlight) && first(Seat::InFlight) < first(Seat::Vote));
+}
