@@ -90,9 +90,12 @@ fn run_title((scenario, other_scenario): (&Scenario, &Scenario), steps: &[&Step]
 fn exclusive_items((scenario, other_scenario): (&Scenario, &Scenario), steps: &[&Step]) -> Vec<ScenarioChange> {
     let without_reason = |text: String| ScenarioChange { text, reason: None };
     let lines = [scenario, other_scenario].map(setting_lines);
-    let settings = multiset_difference(&lines[0], &lines[1], PartialEq::eq).into_iter().map(|line| {
-        let rule = scenario.rules_off.iter().find(|rule| line.contains(&format!(" {} =", rule.name())));
-        ScenarioChange { text: line.clone(), reason: rule.map(|rule| words::rule_text(*rule)) }
+    let settings = multiset_difference(&lines[0], &lines[1], PartialEq::eq).into_iter().cloned().map(without_reason);
+
+    let disabled_rules = multiset_difference(&scenario.rules_off, &other_scenario.rules_off, PartialEq::eq);
+    let disabled_rules = disabled_rules.into_iter().map(|rule| ScenarioChange {
+        text: words::setting_text("rules", &format!("{} = false", rule.name())),
+        reason: Some(words::rule_text(*rule)),
     });
 
     let steps = steps.iter().map(|step| {
@@ -106,16 +109,18 @@ fn exclusive_items((scenario, other_scenario): (&Scenario, &Scenario), steps: &[
 
     let expectations =
         multiset_difference(&scenario.expect, &other_scenario.expect, PartialEq::eq).into_iter().map(Expect::text);
-    settings.chain(steps).chain(expectations.map(|text| without_reason(words::expectation_text(&text)))).collect()
+    let expectations = expectations.map(|text| without_reason(words::expectation_text(&text)));
+    settings.chain(disabled_rules).chain(steps).chain(expectations).collect()
 }
 
-/// The settings of a scenario that are not defaults, each with its table.
+/// The settings of a scenario that are not defaults, each with its table. Disabled rules are left out.
 fn setting_lines(scenario: &Scenario) -> Vec<String> {
     let without_script = Scenario {
         name: String::new(),
         about: String::new(),
         steps: Vec::new(),
         expect: Vec::new(),
+        rules_off: Vec::new(),
         ..scenario.clone()
     };
     let text = without_script.to_toml();
