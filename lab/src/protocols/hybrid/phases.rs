@@ -18,11 +18,9 @@ const BATCH: RoundKind = RoundKind {
     tallied: Some(TalliedVotes::Batch),
 };
 
-// Indexes into `BATCH.phases`.
+// Indexes into `BATCH.phases`. The other phases consist of responses.
 const APPEND_PHASE: usize = 0;
-const ACK_PHASE: usize = 1;
 const PREPARED_PHASE: usize = 2;
-const CONFIRM_PHASE: usize = 3;
 const COMMITTED_PHASE: usize = 4;
 
 const TERM_CHANGE: RoundKind = RoundKind {
