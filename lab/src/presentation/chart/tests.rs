@@ -87,7 +87,7 @@ fn duelling_proposers_show_rejected_accept() {
 fn chart_messages_match_space_time_diagram() {
     for (toml, cursor_ms, expected_phases) in [
         (RAFT, 1_020, &["request", "AppendEntries", "response", "reply"][..]),
-        (HYBRID, 30, &["request", "append", "ack", "prepared", "name", "committed", "reply"]),
+        (HYBRID, 30, &["request", "append", "ack", "prepared", "confirm", "committed", "reply"]),
         (HOTSTUFF, 20, &["proposal", "vote", "QC", "proposal"]),
         (PBFT, 20, &["request", "pre-prepare"]),
     ] {

@@ -13,7 +13,7 @@ const BATCH: RoundKind = RoundKind {
     title: "Term {term}, sequence number {number}",
     label: "",
     abbreviations: &[],
-    phases: &["append", "ack", "prepared", "name", "committed"],
+    phases: &["append", "ack", "prepared", "confirm", "committed"],
     is_chained: false,
     tallied: Some(TalliedVotes::Batch),
 };

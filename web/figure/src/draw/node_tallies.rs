@@ -1,7 +1,7 @@
 //! Places each node's tally beside it in the cluster picture, and the table of a new view beside its primary.
 //!
 //! They take the space that nodes, labels and logs have left, as far outside the ring as possible, and reserve it so
-//! that messages keep clear. A tally that finds no space shrinks to its rows of seats, and is omitted only after that.
+//! that messages keep clear. A tally that finds no space shrinks to its rows of seats, and then to dots.
 
 use core::f64::consts::TAU;
 
@@ -19,26 +19,44 @@ use crate::scene::layout::{Layout, MAX_RING_NODES, NARROW, RIM_WIDTH, Size};
 use crate::scene::occupancy::Occupancy;
 use crate::shape::{Bounds, Colour, Selection, Shape, stroke};
 
-/// The forms of a tally with their scales, in order of preference.
-const FORMS: [(Form, f64); 4] =
-    [(Form::Full, 1.0), (Form::Full, MIN_SCALE), (Form::Seats, 1.0), (Form::Seats, MIN_SCALE)];
+/// The forms of a tally, each with its scale and its cost. A tally takes the form and the position whose costs have the
+/// lowest sum.
+const FORMS: [(Form, f64, f64); 6] = [
+    (Form::Full, 1.0, 0.0),
+    (Form::Full, MIN_SCALE, 1.0),
+    (Form::Full, 0.72, 2.0),
+    (Form::Seats, 1.0, 4.0),
+    (Form::Seats, MIN_SCALE, 4.5),
+    (Form::Dots, 1.0, 8.0),
+];
 
-/// The scales of a table, in order of preference.
-const TABLE_SCALES: [f64; 3] = [1.0, MIN_SCALE, 0.72];
+/// The scales of a table, each with its cost.
+const TABLE_SCALES: [(f64, f64); 4] = [(1.0, 0.0), (MIN_SCALE, 1.0), (0.72, 2.0), (0.6, 3.5)];
 
 /// The smallest font size of a tally or a table, in pixels.
 const MIN_FONT_SIZE: f64 = 9.6;
 
+/// The font size from which the size of dots is derived, in pixels.
+const DOTS_FONT_SIZE: f64 = 5.4;
+
+/// The space between a box and the edge of the picture, in pixels.
+const EDGE_MARGIN: f64 = 4.0;
+
 /// The number of directions around a node in which a box is tried.
 const DIRECTION_COUNT: u8 = 24;
 
-/// The distances from a node's rim at which a box is tried, in multiples of the font size. The last is beyond a log.
-const GAPS: [f64; 4] = [0.2, 0.8, 1.6, 2.8];
+/// The distances from a node's rim at which a box is tried, in multiples of the font size. The larger ones reach past
+/// the node's log.
+const GAPS: [f64; 8] = [0.2, 0.8, 1.6, 2.8, 4.5, 7.0, 10.0, 13.0];
 
-/// The costs of a position, in the same unit as its gap: for facing the centre of the ring, where the messages travel,
-/// and for leaving the node's side of a partition.
-const INWARD_COST: f64 = 2.5;
-const OUTSIDE_COST: f64 = 4.0;
+/// The cost of a gap of one font size.
+const GAP_COST: f64 = 0.3;
+/// The cost of a position inside the ring, where the messages travel.
+const INWARD_COST: f64 = 5.0;
+/// The cost of a position that is nearer to another node, or reaches into another side of a partition.
+const AMBIGUITY_COST: f64 = 5.0;
+/// The cost of a position that leaves the node's side of a partition.
+const OUTSIDE_COST: f64 = 1.2;
 
 /// The tallies and tables of a picture.
 #[derive(Clone, Debug, Default)]
@@ -105,30 +123,37 @@ impl NodeTallies {
 
     /// Returns whether the table has found space.
     fn place_table(&mut self, node: NodeId, table: &NewViewTable, layout: &Layout, occupancy: &mut Occupancy) -> bool {
-        for scale in TABLE_SCALES {
+        let mut search = Search::new(node, layout);
+        let mut best = None;
+        for (scale, cost) in TABLE_SCALES {
             let drawing = TableDrawing { table, font_size: scaled_font_size(layout, scale) };
-            if let Some(bounds) = find_space(node, drawing.size(), layout, occupancy) {
-                self.add(node, drawing.draw(bounds.from), bounds, lanes::colour(table.term), layout, occupancy);
-                return true;
+            if let Some(bounds) = search.find_better(drawing.size(), cost, occupancy) {
+                best = Some((drawing, bounds));
             }
         }
-        false
+        let Some((drawing, bounds)) = best else { return false };
+        self.add(node, drawing.draw(bounds.from), bounds, lanes::colour(table.term), layout, occupancy);
+        true
     }
 
     fn place_tally(&mut self, node: NodeId, tally: Tally, colour: Colour, layout: &Layout, occupancy: &mut Occupancy) {
         // On a phone, the log beside the tally has to name the batch.
         let prefers_seats = layout.space.size.width < NARROW && matches!(tally.topic, Topic::Batch(_));
-        for (form, scale) in FORMS {
-            if prefers_seats && form != Form::Seats {
+        let mut search = Search::new(node, layout);
+        let mut best = None;
+        for (form, scale, cost) in FORMS {
+            if prefers_seats && form == Form::Full {
                 continue;
             }
-            let style = TallyStyle { form, font_size: scaled_font_size(layout, scale), colour };
-            let Some(bounds) = find_space(node, style.size(&tally), layout, occupancy) else { continue };
-            let shape = style.draw(node, &tally, bounds.from);
-            self.add(node, shape, bounds, frame_colour(tally.standing), layout, occupancy);
-            self.tallies.push(PlacedTally { node, tally, style, corner: bounds.from });
-            return;
+            let font_size = if form == Form::Dots { DOTS_FONT_SIZE } else { scaled_font_size(layout, scale) };
+            let style = TallyStyle { form, font_size, colour };
+            if let Some(bounds) = search.find_better(style.size(&tally), cost, occupancy) {
+                best = Some((style, bounds));
+            }
         }
+        let Some((style, bounds)) = best else { return };
+        self.add(node, style.draw(node, &tally, bounds.from), bounds, frame_colour(tally.standing), layout, occupancy);
+        self.tallies.push(PlacedTally { node, tally, style, corner: bounds.from });
     }
 
     /// Adds a box with a line to its node.
@@ -158,38 +183,78 @@ fn scaled_font_size(layout: &Layout, scale: f64) -> f64 {
     (layout.space.font_size * scale).max(MIN_FONT_SIZE)
 }
 
-/// Finds the best free position for a box of `size` beside `node`.
-fn find_space(node: NodeId, size: Size, layout: &Layout, occupancy: &Occupancy) -> Option<Bounds> {
-    let center = layout.final_position(node)?;
-    let (side, ring_center) = layout.group_region(node);
-    let font_size = layout.space.font_size;
-    // The strips of the clients are mostly empty, so a box may use them.
-    let picture = Bounds {
-        from: Point::new(2.0, layout.area.from.y),
-        to: Point::new(layout.space.size.width - 2.0, layout.space.size.height - layout.space.reserved.1 - 2.0),
-    };
-    let outward_length = center.distance(ring_center).max(1.0);
+/// The search for the cheapest free box beside one node.
+struct Search<'a> {
+    layout: &'a Layout,
+    center: Point,
+    /// The region of the node's group, and the centre of its ring.
+    region: Bounds,
+    ring_center: Point,
+    /// The cost of the best box so far.
+    best_cost: f64,
+}
 
-    let mut best = None;
-    let mut best_cost = f64::INFINITY;
-    for gap in GAPS {
-        for step in 0..DIRECTION_COUNT {
-            let direction = Point::default().polar(TAU * f64::from(step) / f64::from(DIRECTION_COUNT), 1.0);
-            let distance = layout.radius + RIM_WIDTH + gap * font_size;
-            let bounds = box_beside(center, direction, distance, size, picture);
+impl<'a> Search<'a> {
+    fn new(node: NodeId, layout: &'a Layout) -> Self {
+        let (region, ring_center) = layout.group_region(node);
+        let center = layout.final_position(node).unwrap_or_default();
+        Self { layout, center, region, ring_center, best_cost: f64::INFINITY }
+    }
 
-            let outward = direction.x * (center.x - ring_center.x) + direction.y * (center.y - ring_center.y);
-            let mut cost = gap + INWARD_COST * (1.0 - outward / outward_length);
-            if !layout.sides.is_empty() && side.union(bounds) != side {
-                cost += OUTSIDE_COST;
+    /// Finds a free box of `size` that is cheaper than the best one so far, even with `base_cost` added.
+    fn find_better(&mut self, size: Size, base_cost: f64, occupancy: &Occupancy) -> Option<Bounds> {
+        let Layout { space, area, radius, .. } = *self.layout;
+        let (_, reserved_bottom) = space.reserved;
+        // The strips of the clients are mostly empty, so a box may use them.
+        let picture = Bounds {
+            from: Point::new(EDGE_MARGIN, area.from.y),
+            to: Point::new(space.size.width - EDGE_MARGIN, space.size.height - reserved_bottom - EDGE_MARGIN),
+        };
+
+        let mut best = None;
+        for gap in GAPS {
+            let gap_cost = base_cost + gap * GAP_COST;
+            if gap_cost >= self.best_cost {
+                break;
             }
-            if cost < best_cost && occupancy.is_free(bounds, picture) {
-                best = Some(bounds);
-                best_cost = cost;
+            for step in 0..DIRECTION_COUNT {
+                let direction = Point::default().polar(TAU * f64::from(step) / f64::from(DIRECTION_COUNT), 1.0);
+                let distance = radius + RIM_WIDTH + gap * space.font_size;
+                let bounds = box_beside(self.center, direction, distance, size, picture);
+                let cost = gap_cost + self.position_cost(bounds);
+                if cost < self.best_cost && occupancy.is_free(bounds, picture) {
+                    best = Some(bounds);
+                    self.best_cost = cost;
+                }
             }
         }
+        best
     }
-    best
+
+    fn position_cost(&self, bounds: Bounds) -> f64 {
+        let Self { layout, center, region, ring_center, .. } = *self;
+        let middle = bounds.center();
+        let product =
+            (middle.x - center.x) * (center.x - ring_center.x) + (middle.y - center.y) * (center.y - ring_center.y);
+        // The cosine of the angle between the direction to the box and the direction out of the ring.
+        let outwardness = product / (center.distance(middle) * center.distance(ring_center)).max(1.0);
+
+        let mut cost = 1.0 - outwardness;
+        if outwardness < -0.5 {
+            cost += INWARD_COST;
+        }
+        let own_distance = bounds.distance(center);
+        if layout.nodes().any(|(_, other)| bounds.distance(other) < own_distance) {
+            cost += AMBIGUITY_COST;
+        }
+        if !layout.sides.is_empty() && region.union(bounds) != region {
+            cost += OUTSIDE_COST;
+        }
+        if layout.sides.iter().any(|side| side.inside != region && side.bounds.overlaps(bounds)) {
+            cost += AMBIGUITY_COST;
+        }
+        cost
+    }
 }
 
 /// The box of `size` that touches a circle around `center` in the unit `direction`, moved into `picture`.

@@ -130,7 +130,7 @@ fn message_and_vote_counts_follow_cursor() {
         texts(&round_at(&mut timeline, ms, SIZES[0])).iter().filter(|drawn_text| *drawn_text == text).count()
     };
     assert_eq!([115, 126, 137, 170].map(|ms| count_text(ms, "9 sent")), [0, 1, 1, 1]);
-    assert_eq!([115, 126, 137, 170].map(|ms| count_text(ms, "✓ prepared")), [0, 0, 4, 4]);
+    assert_eq!([115, 126, 137, 170].map(|ms| count_text(ms, "✓ prepared")), [0, 0, 4, 0]);
     assert_eq!([137, 170].map(|ms| count_text(ms, "✓ committed")), [0, 4]);
 }
 

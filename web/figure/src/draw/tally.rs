@@ -6,7 +6,7 @@
 
 use quorumscope_core::types::NodeId;
 use quorumscope_lab::presentation::step::Compared;
-use quorumscope_lab::presentation::view_model::{Seat, SeatRow, Standing, Tally};
+use quorumscope_lab::presentation::view_model::{Seat, SeatRow, Standing, Tally, Topic};
 
 use super::board::described;
 use super::text_fit::label;
@@ -41,6 +41,14 @@ pub(super) enum Form {
     LatestRow,
     /// All rows without their labels.
     Seats,
+    /// Like `Seats`, but too small for the voters' numbers.
+    Dots,
+}
+
+impl Form {
+    fn has_labels(self) -> bool {
+        !matches!(self, Self::Seats | Self::Dots)
+    }
 }
 
 /// The appearance of a tally.
@@ -73,12 +81,18 @@ impl TallyStyle {
         let rows = self.shown_rows(tally);
         let mut width = self.seats_width(tally);
         let mut line_count = rows.len();
-        if self.form != Form::Seats {
+        if self.form.has_labels() {
             let label_width = rows.iter().map(|row| self.detail_font(SOFT).width(&row.label)).fold(0.0, f64::max);
             width += label_width + GAP * self.font_size;
         }
         if self.form == Form::Full {
-            let standing_width = self.detail_font(SOFT).bold().width(&wording::standing(tally.standing));
+            let standing_font = self.detail_font(SOFT).bold();
+            let mut standing_width = standing_font.width(&wording::standing(tally.standing));
+            // A batch passes through several standings, and its tally must not move with each.
+            if matches!(tally.topic, Topic::Batch(_)) {
+                let count = wording::standing(Standing::Short { has: 0, needs: 0, is_lost: false });
+                standing_width = standing_width.max(standing_font.width(&count));
+            }
             width = width.max(self.subject_font().width(&tally.subject) + GAP * self.font_size + standing_width);
             line_count += 1;
         }
@@ -103,7 +117,7 @@ impl TallyStyle {
 
         for (index, row) in self.shown_rows(tally).iter().enumerate() {
             let first_seat = self.first_seat(tally, index);
-            if self.form != Form::Seats {
+            if self.form.has_labels() {
                 let label_font = self.detail_font(if row.has_quorum() { GOOD } else { MUTED });
                 shapes.push(label(Point::new(left, first_seat.y), &row.label, label_font));
             }
@@ -134,7 +148,11 @@ impl TallyStyle {
         let mut shapes = Vec::new();
         for (column, (voter, seat)) in seats.iter().enumerate() {
             let center = first_center.moved(column as f64 * PITCH * self.font_size, 0.0);
-            shapes.extend(self.draw_seat(*voter, *seat, center));
+            let [outline, content] = self.draw_seat(*voter, *seat, center);
+            shapes.push(outline);
+            if self.form != Form::Dots {
+                shapes.push(content);
+            }
         }
         shapes
     }
