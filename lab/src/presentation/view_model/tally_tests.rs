@@ -263,16 +263,14 @@ fn joint_candidate_needs_both_majorities() {
 
 #[test]
 fn granted_vote_is_in_flight_before_it_counts() {
+    const ELECTION: &str =
+        "protocol = 'raft'\nnodes = 5\nprotocol-config.pre_vote = false\nstep = [{ at = '1ms', timeout = 'n1' }]";
     let mut seats = Vec::new();
-    run_and_inspect(
-        "nodes = 5\nstep = [{ at = '1ms', timeout = 'n1' }]\nprotocol-config.pre_vote = false",
-        100,
-        |view| {
-            if let Some(tally) = tally(view, NodeId(1), None, false) {
-                seats.extend(tally.rows[0].seats.iter().skip(1).map(|(_, seat)| *seat));
-            }
-        },
-    );
+    run_and_inspect(ELECTION, 100, |view| {
+        if let Some(tally) = tally(view, NodeId(1), None, false) {
+            seats.extend(tally.rows[0].seats.iter().skip(1).map(|(_, seat)| *seat));
+        }
+    });
     let first = |wanted: Seat| seats.iter().position(|seat| *seat == wanted).expect("the election has such a seat");
     assert!(first(Seat::Empty) < first(Seat::InFlight) && first(Seat::InFlight) < first(Seat::Vote));
 }
