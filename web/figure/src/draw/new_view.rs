@@ -30,6 +30,7 @@ const DETAIL_SIZE: f64 = 0.9;
 #[derive(Clone, Copy)]
 pub(super) struct TableDrawing<'a> {
     pub table: &'a NewViewTable,
+    pub title: &'static str,
     /// The font size of the title, in pixels.
     pub font_size: f64,
 }
@@ -37,7 +38,7 @@ pub(super) struct TableDrawing<'a> {
 impl TableDrawing<'_> {
     /// The size of the frame, in pixels.
     pub fn size(self) -> Size {
-        let title_width = self.title_font().width(wording::WHAT_WAS_PREPARED);
+        let title_width = self.title_font().width(self.title);
         let name_width = self.cell_font().width(&wording::term("view", self.table.term));
         let row_count = self.table.reporters.len() as f64 + 1.0;
         let height = 2.0 * PADDING + TITLE_HEIGHT + HEADING_HEIGHT + row_count * ROW_PITCH + RULE_HEIGHT;
@@ -49,7 +50,7 @@ impl TableDrawing<'_> {
 
     /// Draws the table with its upper left corner at `corner`.
     pub fn draw(self, corner: Point) -> Shape {
-        let Self { table, font_size } = self;
+        let Self { table, font_size, .. } = self;
         let size = self.size();
         let colour = lanes::colour(table.term);
         let left = PADDING * font_size;
@@ -63,7 +64,7 @@ impl TableDrawing<'_> {
         let title_position = Point::new(left, (PADDING + TITLE_HEIGHT / 2.0) * font_size);
         let mut shapes = vec![
             tally::frame(size, font_size, colour),
-            label(title_position, wording::WHAT_WAS_PREPARED, self.title_font()),
+            label(title_position, self.title, self.title_font()),
             Shape::line(Point::new(left, rule_y), Point::new(right, rule_y), stroke(LINE, 1.0)),
             label(Point::new(left, proposal_y), wording::term("view", table.term), Font { colour, ..name_font }),
         ];

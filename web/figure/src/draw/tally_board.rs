@@ -8,10 +8,10 @@ use quorumscope_lab::presentation::step::Compared;
 use quorumscope_lab::presentation::view_model::{self, NewViewTable, Tally};
 use quorumscope_lab::view::View;
 
-use super::lanes;
 use super::new_view::TableDrawing;
 use super::tally::{self, Form, MIN_SCALE, TallyStyle};
 use super::text_fit::{LEADING, MARGIN, label, legend, scaled, small};
+use super::{lanes, wording};
 use crate::scene::geometry::Point;
 use crate::scene::layout::{Anchor, Size};
 use crate::shape::colour::{ACCENT, FOREGROUND, MUTED, SURFACE};
@@ -183,7 +183,7 @@ impl<'a> TallyBoard<'a> {
     }
 
     fn table_drawing(&self) -> Option<TableDrawing<'_>> {
-        Some(TableDrawing { table: self.table.as_ref()?, font_size: FONT_SIZE })
+        Some(TableDrawing { table: self.table.as_ref()?, title: wording::WHAT_WAS_PREPARED, font_size: FONT_SIZE })
     }
 }
 

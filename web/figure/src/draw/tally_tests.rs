@@ -95,3 +95,19 @@ fn papers_view_change_shows_reports_on_every_screen() {
         assert_eq!(texts(find_by_test_id(&shapes, "proposal")[0].children()), ["x=1"], "{space:?}");
     }
 }
+
+/// The stages of a paper's run leave the picture on a phone little height.
+#[test]
+fn table_fits_into_low_picture_on_phone() {
+    let mut timeline = run_timeline(&crate::source_of("pbft-view-change").expect("it is built in"), 300);
+    for height in [235.0, 260.0, 300.0] {
+        for entries in [false, true] {
+            let view = view_at(&mut timeline, Time(272_000));
+            let details = Details { entries, ..Details::default() };
+            let space = Space { font_size: 11.5, ..Size { width: 390.0, height }.into() };
+            let layout = Layout::scrollable(space, &details.participants(view));
+            let shapes = ClusterPicture::new(view, layout, details, false).nodes(&Highlights::default());
+            assert_eq!(find_by_test_id(&shapes, "new-view").len(), 1, "{height} pixels, logs: {entries}");
+        }
+    }
+}

@@ -37,6 +37,7 @@ pub(super) const NOTHING: &str = "nothing has been proposed yet";
 pub(super) const PROPOSAL_SEAT: &str = "the primary's pre-prepare";
 pub(super) const OTHER_VOTE_SEAT: &str = "≠ voted for another";
 pub(super) const WHAT_WAS_PREPARED: &str = "What was prepared?";
+pub(super) const WHAT_WAS_PREPARED_SHORT: &str = "Prepared?";
 
 pub(super) const TREE: &str = "Block tree";
 pub(super) const EMPTY: &str = "empty";
