@@ -46,7 +46,7 @@ onScreens([PHONE], () => {
     await expect(page.locator("[data-node]"), "the cluster is left out").toHaveCount(0);
     await predict(page, "Ann's, on all replicas");
     await expect(page.getByTestId("new-view").getByTestId("certificate")).toHaveCount(2);
-    await expect(page.getByRole("img", { name: / on seat=Ann: ✓ committed/ })).toHaveCount(4);
+    await expect(page.getByText("executed seat=Ann")).toHaveCount(4);
     expect(await axe(page)).toEqual([]);
   });
 });

@@ -260,6 +260,12 @@ fn new_view_shows_certificates_that_its_messages_carry() {
 }
 
 #[test]
+fn board_keeps_last_result_while_next_batch_is_voted_on() {
+    let text = texts(&board_at("pbft-normal-case/4", 287)).join("|");
+    assert_eq!(text.matches("executed seat=Ann|seat=Bob").count(), 4, "{text}");
+}
+
+#[test]
 fn only_conflicting_commits_of_honest_replicas_are_flagged() {
     let board_text = |page| texts(&board_at(page, 552)).join("|");
     assert!(!board_text("pbft-two-faced-primary/1").contains("≠ committed"));

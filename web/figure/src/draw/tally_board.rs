@@ -10,11 +10,11 @@ use quorumscope_lab::view::View;
 
 use super::new_view::TableDrawing;
 use super::tally::{self, Form, MIN_SCALE, TallyStyle};
-use super::text_fit::{LEADING, MARGIN, label, legend, scaled, small};
+use super::text_fit::{LEADING, MARGIN, first_fit, label, legend, scaled, small};
 use super::{lanes, wording};
 use crate::scene::geometry::Point;
 use crate::scene::layout::{Anchor, Size};
-use crate::shape::colour::{ACCENT, FOREGROUND, MUTED, SURFACE};
+use crate::shape::colour::{ACCENT, FOREGROUND, GOOD, MUTED, SURFACE};
 use crate::shape::{Paint, Selection, Shape, fill, font};
 
 /// The font size of the tallies and the table before scaling, in pixels.
@@ -38,6 +38,8 @@ pub(super) struct TallyBoard<'a> {
 struct Replica {
     node: NodeId,
     activity: String,
+    /// The label of the last log entry. The Byzantine protocols append an entry when they execute it.
+    last_executed: Option<String>,
     tally: Option<Tally>,
 }
 
@@ -66,7 +68,10 @@ impl<'a> TallyBoard<'a> {
         let mut board = Self { replicas: Vec::new(), table: None, compared };
         for (node, activity) in replicas {
             let focus = compared.filter(|compared| compared.node == node).and_then(Compared::topic);
-            board.replicas.push(Replica { node, activity, tally: view_model::tally(view, node, focus, weakened) });
+            let tally = view_model::tally(view, node, focus, weakened);
+            let last_entry = view.nodes.get(&node).and_then(|node| node.log.last());
+            let last_executed = last_entry.map(|entry| view_model::entry_display(entry.borrowed()).label);
+            board.replicas.push(Replica { node, activity, last_executed, tally });
             if let Some(table) = view_model::new_view_table(view, node)
                 && board.table.as_ref().is_none_or(|other| other.term < table.term)
             {
@@ -100,6 +105,12 @@ impl<'a> TallyBoard<'a> {
         for tally in self.tallies() {
             let size = style_of(tally, form).size(tally);
             largest = Size { width: largest.width.max(size.width), height: largest.height.max(size.height) };
+        }
+        if form == Form::Full {
+            for replica in &self.replicas {
+                let heading_width = name_width(replica.node) + small(MUTED).width(&replica.activity) + 1.0;
+                largest.width = largest.width.max(heading_width);
+            }
         }
         let cell = Size { width: largest.width + GAP, height: HEADING_HEIGHT + largest.height + GAP / 2.0 };
         let table = self.table_drawing().map_or(Size { width: 0.0, height: 0.0 }, TableDrawing::size);
@@ -145,10 +156,10 @@ impl<'a> TallyBoard<'a> {
     }
 
     fn draw_cell(&self, replica: &Replica, arrangement: Arrangement, names: Names) -> Vec<Shape> {
-        let Replica { node, activity, tally } = replica;
+        let Replica { node, tally, .. } = replica;
         let name = node.to_string();
         let name_font = font(FOREGROUND, FONT_SIZE).bold().anchor(Anchor::Start);
-        let name_width = name_font.width(&name) + GAP;
+        let name_width = name_width(*node);
         let y = HEADING_HEIGHT / 2.0;
 
         let mut name_shape = label(Point::new(GAP / 2.0, y), name.clone(), name_font);
@@ -161,11 +172,8 @@ impl<'a> TallyBoard<'a> {
                 Shape::group(vec![button, name_shape.aria_hidden()]).class("lane-name").selects(Selection::Node(*node));
         }
 
-        // A narrow cell has no space for the activity beside the name.
-        let activity_width = arrangement.cell.width - GAP - name_width;
-        let is_omitted = arrangement.form == Form::Seats && small(MUTED).width(activity) > activity_width;
-        let activity = if is_omitted { String::new() } else { small(MUTED).fit(activity, activity_width) };
-        let mut shapes = vec![name_shape, label(Point::new(name_width + 2.0, y), activity, small(MUTED)).class("says")];
+        let remark_width = arrangement.cell.width - GAP - name_width;
+        let mut shapes = vec![name_shape, draw_remark(replica, Point::new(name_width + 2.0, y), remark_width, names)];
 
         if let Some(tally) = tally {
             let style = style_of(tally, arrangement.form);
@@ -185,6 +193,20 @@ impl<'a> TallyBoard<'a> {
     fn table_drawing(&self) -> Option<TableDrawing<'_>> {
         Some(TableDrawing { table: self.table.as_ref()?, title: wording::WHAT_WAS_PREPARED, font_size: FONT_SIZE })
     }
+}
+
+/// The width of a name with its padding, in pixels.
+fn name_width(node: NodeId) -> f64 {
+    font(FOREGROUND, FONT_SIZE).bold().width(&node.to_string()) + GAP
+}
+
+/// Draws the text beside a replica's name, if it fits. A panel of fixed size may be the only one on a screen, and its
+/// tallies move on to the next batch, so it keeps the last result visible in place of the activity.
+fn draw_remark(replica: &Replica, position: Point, max_width: f64, names: Names) -> Shape {
+    if let (Names::Plain, Some(request), Some(_)) = (names, &replica.last_executed, &replica.tally) {
+        return label(position, first_fit(wording::executed(request), small(GOOD), max_width), small(GOOD));
+    }
+    label(position, first_fit([replica.activity.clone()], small(MUTED), max_width), small(MUTED)).class("says")
 }
 
 fn style_of(tally: &Tally, form: Form) -> TallyStyle {

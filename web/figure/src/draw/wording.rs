@@ -141,6 +141,11 @@ pub(super) fn standing(standing: Standing) -> String {
     }
 }
 
+/// A replica's last executed request, in a long and a short form.
+pub(super) fn executed(request: &str) -> [String; 2] {
+    [format!("executed {request}"), format!("✓ {request}")]
+}
+
 /// The accessible name and the tooltip of a tally.
 pub(super) fn describe_tally(node: NodeId, tally: &Tally) -> String {
     let mut text = format!("{node} on {}: {}", tally.subject, standing(tally.standing));
