@@ -264,10 +264,10 @@ fn lanes_flaws(
 
     for (stage, lecture) in stages.into_iter().chain(lesson_stages) {
         let (picture, reserved) = drawing_size(stage, true, lecture);
-        check("round", picture, &round::draw(view, chart, picture, reserved, time, Pace::Smooth));
+        check("round", picture, &round::draw(view, chart, picture, reserved, time, Pace::Smooth, false));
     }
     let embedded_round = size((390.0, 340.0));
-    check("round", embedded_round, &round::draw(view, chart, embedded_round, 0.0, time, Pace::Smooth));
+    check("round", embedded_round, &round::draw(view, chart, embedded_round, 0.0, time, Pace::Smooth, false));
 
     for (stage, lecture) in stages {
         let (picture, _) = drawing_size(stage, false, lecture);

@@ -30,7 +30,8 @@ const DETAIL_SIZE: f64 = 0.9;
 #[derive(Clone, Copy)]
 pub(super) struct TableDrawing<'a> {
     pub table: &'a NewViewTable,
-    pub title: &'static str,
+    /// Whether a short title shares its line with the headings of the columns.
+    pub is_compact: bool,
     /// The font size of the title, in pixels.
     pub font_size: f64,
 }
@@ -38,10 +39,11 @@ pub(super) struct TableDrawing<'a> {
 impl TableDrawing<'_> {
     /// The size of the frame, in pixels.
     pub fn size(self) -> Size {
-        let title_width = self.title_font().width(self.title);
-        let name_width = self.cell_font().width(&wording::term("view", self.table.term));
+        let title_width = self.title_font().width(self.title());
+        let name_width =
+            if self.is_compact { title_width } else { self.cell_font().width(&wording::term("view", self.table.term)) };
         let row_count = self.table.reporters.len() as f64 + 1.0;
-        let height = 2.0 * PADDING + TITLE_HEIGHT + HEADING_HEIGHT + row_count * ROW_PITCH + RULE_HEIGHT;
+        let height = 2.0 * PADDING + self.header_height() + row_count * ROW_PITCH + RULE_HEIGHT;
         Size {
             width: title_width.max(name_width + self.columns_width()) + 2.0 * PADDING * self.font_size,
             height: height * self.font_size,
@@ -55,7 +57,7 @@ impl TableDrawing<'_> {
         let colour = lanes::colour(table.term);
         let left = PADDING * font_size;
         let right = size.width - left;
-        let rows_top = (PADDING + TITLE_HEIGHT + HEADING_HEIGHT) * font_size;
+        let rows_top = (PADDING + self.header_height()) * font_size;
         let row_middle = |row: usize| rows_top + (row as f64 + 0.5) * ROW_PITCH * font_size;
         let proposal_y = row_middle(table.reporters.len()) + RULE_HEIGHT * font_size;
         let rule_y = proposal_y - (ROW_PITCH + RULE_HEIGHT) / 2.0 * font_size;
@@ -64,7 +66,7 @@ impl TableDrawing<'_> {
         let title_position = Point::new(left, (PADDING + TITLE_HEIGHT / 2.0) * font_size);
         let mut shapes = vec![
             tally::frame(size, font_size, colour),
-            label(title_position, self.title, self.title_font()),
+            label(title_position, self.title(), self.title_font()),
             Shape::line(Point::new(left, rule_y), Point::new(right, rule_y), stroke(LINE, 1.0)),
             label(Point::new(left, proposal_y), wording::term("view", table.term), Font { colour, ..name_font }),
         ];
@@ -115,6 +117,14 @@ impl TableDrawing<'_> {
             width = width.max(self.cell_font().width(&wording::report(column, report)));
         }
         width + 2.0 * CELL_PADDING * self.font_size
+    }
+
+    fn header_height(self) -> f64 {
+        if self.is_compact { TITLE_HEIGHT } else { TITLE_HEIGHT + HEADING_HEIGHT }
+    }
+
+    fn title(self) -> &'static str {
+        if self.is_compact { wording::WHAT_WAS_PREPARED_SHORT } else { wording::WHAT_WAS_PREPARED }
     }
 
     fn title_font(self) -> Font {

@@ -14,7 +14,6 @@ use super::cluster::{Details, Layers};
 use super::lanes;
 use super::new_view::TableDrawing;
 use super::tally::{Form, MIN_SCALE, TallyStyle, frame_colour};
-use super::wording::{WHAT_WAS_PREPARED, WHAT_WAS_PREPARED_SHORT};
 use crate::scene::geometry::Point;
 use crate::scene::layout::{Layout, MAX_RING_NODES, NARROW, RIM_WIDTH, Size};
 use crate::scene::occupancy::Occupancy;
@@ -31,14 +30,9 @@ const FORMS: [(Form, f64, f64); 6] = [
     (Form::Dots, 1.0, 8.0),
 ];
 
-/// The titles of a table, each with its scale and its cost.
-const TABLE_FORMS: [(&str, f64, f64); 5] = [
-    (WHAT_WAS_PREPARED, 1.0, 0.0),
-    (WHAT_WAS_PREPARED, MIN_SCALE, 1.0),
-    (WHAT_WAS_PREPARED, 0.72, 2.0),
-    (WHAT_WAS_PREPARED, 0.6, 3.5),
-    (WHAT_WAS_PREPARED_SHORT, 0.6, 5.0),
-];
+/// The forms of a table: whether it is compact, its scale and its cost.
+const TABLE_FORMS: [(bool, f64, f64); 5] =
+    [(false, 1.0, 0.0), (false, MIN_SCALE, 1.0), (false, 0.72, 2.0), (false, 0.6, 3.5), (true, 0.6, 5.0)];
 
 /// The smallest font size of a tally or a table, in pixels.
 const MIN_FONT_SIZE: f64 = 9.6;
@@ -132,8 +126,8 @@ impl NodeTallies {
     fn place_table(&mut self, node: NodeId, table: &NewViewTable, layout: &Layout, occupancy: &mut Occupancy) -> bool {
         let mut search = Search::new(node, layout);
         let mut best = None;
-        for (title, scale, cost) in TABLE_FORMS {
-            let drawing = TableDrawing { table, title, font_size: scaled_font_size(layout, scale) };
+        for (is_compact, scale, cost) in TABLE_FORMS {
+            let drawing = TableDrawing { table, is_compact, font_size: scaled_font_size(layout, scale) };
             if let Some(bounds) = search.find_better(drawing.size(), cost, occupancy) {
                 best = Some((drawing, bounds));
             }

@@ -191,7 +191,7 @@ impl<'a> TallyBoard<'a> {
     }
 
     fn table_drawing(&self) -> Option<TableDrawing<'_>> {
-        Some(TableDrawing { table: self.table.as_ref()?, title: wording::WHAT_WAS_PREPARED, font_size: FONT_SIZE })
+        Some(TableDrawing { table: self.table.as_ref()?, is_compact: false, font_size: FONT_SIZE })
     }
 }
 
