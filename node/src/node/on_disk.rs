@@ -65,7 +65,7 @@ pub(super) fn recover(
 ) -> Machine {
     let mut machine = open_database(state, dirs);
     machine.recover(marker, last_index);
-    let blank_machine = || Sessions::of(UserMachine::placeholder());
+    let blank_machine = || Sessions::new(UserMachine::placeholder());
     Machine::new(blank_machine(), blank_machine).with_state(machine)
 }
 

@@ -195,7 +195,7 @@ impl ReplicaLink {
             key_count: self.keys.as_slice().len(),
             proof,
             attack,
-            convicted: node.machine().convicted().iter().map(|conviction| conviction.culprit).collect(),
+            convicted: node.machine().convictions().iter().map(|conviction| conviction.culprit).collect(),
         }
     }
 }

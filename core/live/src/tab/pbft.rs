@@ -199,7 +199,7 @@ impl TabProtocol for Replica {
             attack: local.attacker.as_ref().map(|attacker| attacker.attack),
             splits_writes: local.has_renewed_session && local.client.has_session(),
             coalition: directory.coalition,
-            convicted: node.machine().convicted().iter().map(|conviction| conviction.culprit).collect(),
+            convicted: node.machine().convictions().iter().map(|conviction| conviction.culprit).collect(),
             is_forked: directory.is_forked,
             replies: local.latest_request.replies.iter().map(|(voter, result)| (*voter, result.to_string())).collect(),
             accepted: local.latest_request.accepted.as_ref().map(ToString::to_string),

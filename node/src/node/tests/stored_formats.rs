@@ -33,7 +33,7 @@ async fn application_reads_its_backup() {
 
     // A restore discards most of the agreement, which a restart on the same snapshot would need.
     let snapshot = OpenBackup::open(&backup_path).expect(FORMAT_CHANGED_HINT).snapshot;
-    let mut sessions = Sessions::of(UserMachine::new(Bank::default()));
+    let mut sessions = Sessions::new(UserMachine::new(Bank::default()));
     sessions.install(&snapshot).expect(FORMAT_CHANGED_HINT);
     let values = format!("{:#?}\n", sessions.machine().agreement());
     if bless_scope.is_some() {

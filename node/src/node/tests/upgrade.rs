@@ -73,7 +73,7 @@ async fn byzantine_snapshot_format_changes_only_with_version() {
         upgraded_nodes.push(cluster.restart_as(index, Versioned::<2, 2>::default).await.unwrap());
     }
     wait_for_status(&upgraded_nodes[0], |status| status.version == Some(2)).await;
-    let upgrade_index = upgraded_nodes[0].connection.verification.borrow().agreement.upgraded();
+    let upgrade_index = upgraded_nodes[0].connection.verification.borrow().agreement.last_upgrade_index();
     wait_for_status(&upgraded_nodes[0], |status| status.snapshot_index >= upgrade_index).await;
     upgraded_nodes.remove(0).shutdown().await;
     let third_release = cluster.restart_as(3, Versioned::<2, 3>::default).await.unwrap();
