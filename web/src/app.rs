@@ -434,7 +434,7 @@ impl App {
         html! {
             <div class={self.page_classes()} style={self.lecture_zoom_style()} {onclick} {onchange}>
                 { self.page_header(true) }
-                <main ref={self.stage_ref.clone()} class={classes!("stage", views_class, model.player().computing().map(|_| "computing"))} {inert} aria-busy={(!model.run().has_reached_seek_target()).to_string()} aria-label={regions::STAGE}>
+                <main ref={self.stage_ref.clone()} class={classes!("stage", views_class, self.has_table_beside().then_some("table-beside"), model.player().computing().map(|_| "computing"))} {inert} aria-busy={(!model.run().has_reached_seek_target()).to_string()} aria-label={regions::STAGE}>
                     if let Some(pair) = model.player().pair() { { self.comparison_stage(pair) } } else {
                         if shown_views.has_picture() {
                             <div class="ring-box">

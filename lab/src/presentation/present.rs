@@ -13,7 +13,7 @@ use super::describe::{Description, Rationale};
 use super::explanation::committed::{self, CommitSupport};
 use super::explanation::{LeaderRounds, Lookup, Records, role};
 use super::view_model::{
-    Board, MessageContext, MessageDisplay, MessageLabel, MessageStyle, NodeSet, ThreatDisplay, VoteTag,
+    Board, MessageContext, MessageDisplay, MessageLabel, NodeSet, ThreatDisplay, VoteTag,
 };
 use crate::protocols;
 use crate::protocols::ProtocolName;
@@ -47,8 +47,6 @@ pub struct Presentation {
     pub(crate) node_notes: fn(&NodeView) -> Vec<String>,
     /// A candidate's action: completes "n1 …".
     pub(crate) campaign_phrase: &'static str,
-    /// The protocol-specific message kinds, for the help panel.
-    pub(crate) message_styles: &'static [&'static MessageStyle],
     /// The contents of its hard state: completes "n1 began to write …".
     pub(crate) hard_state_phrase: &'static str,
     /// The principle behind its persistent state, and the rules that enforce it.
@@ -118,7 +116,6 @@ impl Presentation {
         ineffective_leader_label: |_| None,
         node_notes: |_| Vec::new(),
         campaign_phrase: "asked for votes",
-        message_styles: &[],
         hard_state_phrase: "its persistent state",
         persistence: (Rationale("", ""), &[]),
         new_disk_rules: &[],

@@ -15,6 +15,7 @@ use quorumscope_lab::scenario::{RunError, Scenario};
 use quorumscope_lab::view::View;
 
 use crate::Error;
+use crate::draw::traffic::LabelHistory;
 use crate::draw::{FRAME_MS, Film, FrameData, FrameOptions, Panel, RingInputs};
 use crate::recording::{Event, EventKind, Recording};
 use crate::scene::lanes;
@@ -47,6 +48,8 @@ pub struct Figure {
     /// The cached chart of the most recently drawn round.
     chart: Chart,
     charts: Charts,
+    /// The message labels of the latest frame.
+    label_history: LabelHistory,
     pending_command: Option<PendingCommand>,
     animation: Option<AnimationJob>,
 }
@@ -79,6 +82,7 @@ impl Figure {
             lanes_key: None,
             chart: Chart::default(),
             charts: Charts::default(),
+            label_history: LabelHistory::default(),
             pending_command: None,
             animation: None,
         })
@@ -191,6 +195,9 @@ impl Figure {
 
         let request = (from, to, options.clone());
         let running_job = self.animation.take().filter(|job| job.request == request);
+        if running_job.is_none() {
+            self.label_history = LabelHistory::default();
+        }
         let mut job = running_job.unwrap_or(AnimationJob { request, next_frame_at: from, film: Film::default() });
         let frame_options = FrameOptions { playing: job.next_frame_at < to, ..options.clone() };
         job.film.add_frame(&self.frame_data(job.next_frame_at, &frame_options), options);
@@ -328,7 +335,11 @@ impl Figure {
         }
         let view = timeline.view_at(position);
         let next_partition = next_cut.map(|(cut, share)| (connected_components(view, &cut), share));
-        let ring_inputs = RingInputs { weakened, details, next_partition };
+        // A still frame must not depend on the frames that were rendered before it.
+        if !options.playing {
+            self.label_history = LabelHistory::default();
+        }
+        let ring_inputs = RingInputs { weakened, details, next_partition, label_history: self.label_history.clone() };
         FrameData { view, time, losses, fade_duration, ring_inputs, lanes: &self.lanes, window, chart: &self.chart }
     }
 }

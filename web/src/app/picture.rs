@@ -19,11 +19,13 @@ use crate::scene::sides::is_weakened;
 const MIN_BOARD_SCALE: f64 = 0.65;
 /// The height of the stage that logs leave free for its padding and a notice, if they are its only view.
 const STAGE_MARGIN: f64 = 70.0;
-/// The height of the stage below which the nodes have no logs next to them, in pixels.
-const MIN_HEIGHT_FOR_LOGS: f64 = 440.0;
+/// The share of the stage's width that a table beside the ring takes. The style sheet has the same value.
+const TABLE_BESIDE_SHARE: f64 = 0.44;
+/// The distance between the rows of the logs beside the ring, in pixels.
+const TABLE_BESIDE_ROW_PITCH: f64 = 38.0;
 /// The maximum width of the table below the picture, in unscaled pixels. The style sheet centres and enlarges it.
 const MAX_TABLE_WIDTH: f64 = 880.0;
-/// With more nodes than this, a projector needs a smaller font to keep names and logs outside the ring.
+/// With more nodes than this, or two runs, a projector needs a smaller font to keep names and logs outside the ring.
 const MAX_UNCROWDED_NODES: usize = 5;
 const CROWDED_FONT_SIZE: f64 = 11.5;
 
@@ -47,13 +49,14 @@ impl App {
         let has_panel = model.player().sheet.is_some();
         // A small picture needs all its space for the nodes.
         let has_spare_space = model.preferences.fits_two_views || (!is_paired && model.shown_views() != Views::Both);
-        let is_cramped = model.preferences.lecture || (self.viewport().is_narrow() && has_panel);
 
         // Logs would take the place of the promises and accepted values of single-decree Paxos.
         let view = &model.run().cursor.view;
         let has_notes = view.nodes.values().any(|node| !view.notes(node).is_empty());
-        let has_space_for_logs = self.stage_height >= MIN_HEIGHT_FOR_LOGS && !is_cramped && !has_notes;
-        let fits_logs = model.shows_counterexample() || has_space_for_logs;
+        let has_log_table = model.shown_views() == Views::Both && view_model::board_name(view).is_none();
+        // A narrow window with a panel leaves the picture too little space for more than its nodes.
+        let is_cramped = self.viewport().is_narrow() && has_panel;
+        let fits_logs = model.shows_counterexample() || !(has_notes || is_cramped);
 
         Details {
             legend: has_spare_space && !model.shows_counterexample(),
@@ -61,7 +64,7 @@ impl App {
             disks: has_spare_space,
             clients: !(model.preferences.lecture && is_paired),
             // Without the table, the logs are next to their nodes, as on the first screen.
-            entries: fits_logs && model.shown_views() == Views::Ring,
+            entries: fits_logs && !has_log_table,
             ..Details::default()
         }
     }
@@ -102,7 +105,9 @@ impl App {
         let Run { cursor, scenario, .. } = run;
         let details = self.cluster_details();
         let mut space = self.viewport().cluster_space(self.picture_size, details);
-        if self.model.is_projector() && cursor.view.nodes.len() > MAX_UNCROWDED_NODES {
+        let is_crowded_projector = self.model.is_projector() && cursor.view.nodes.len() > MAX_UNCROWDED_NODES;
+        let is_projected_pair = self.model.preferences.lecture && self.model.player().pair().is_some();
+        if is_crowded_projector || is_projected_pair {
             space.font_size = CROWDED_FONT_SIZE;
         }
         let details = Details { stale_reads: !run.is_live() && scenario.parsed().is_some(), ..details };
@@ -180,9 +185,26 @@ impl App {
             // The cells grow to fill the stage, so enlarging them would only cost columns.
             let width = if is_only_view && !self.model.preferences.lecture { self.stage_width } else { width };
             let available_height = (self.stage_height - STAGE_MARGIN) * width / self.stage_width;
-            let height = is_only_view.then(|| available_height.max(logs::height(&view, width)));
+            let height = if is_only_view {
+                Some(available_height)
+            } else if self.has_table_beside() {
+                Some((self.stage_height - STAGE_MARGIN).min(logs::height_with_pitch(&view, width, TABLE_BESIDE_ROW_PITCH)))
+            } else {
+                None
+            };
+            let height = height.map(|height| height.max(logs::height(&view, width)));
             html! { <table::LogTable {view} time={run.cursor.time} pace={self.model.preferences.pace} {width} {height} {selection} {compared} {on_action} /> }
         }
+    }
+
+    /// Whether the stage has a table beside the ring. Lanes and the log editor need its whole width.
+    pub(super) fn has_table_beside(&self) -> bool {
+        let model = &self.model;
+        self.viewport().has_table_beside()
+            && model.is_laboratory()
+            && model.shown_views() == Views::Both
+            && model.player().pair().is_none()
+            && model.laboratory.editor.logs.is_none()
     }
 
     /// Returns the width for logs and grids in unscaled pixels. They are enlarged in lecture mode and when they fill
@@ -193,6 +215,10 @@ impl App {
         let is_phone = self.viewport().is_phone();
         if self.model.player().pair().is_some() {
             return if is_phone { self.stage_width } else { self.stage_width / 2.0 };
+        }
+
+        if self.has_table_beside() {
+            return self.stage_width * TABLE_BESIDE_SHARE;
         }
 
         let is_enlarged = (preferences.lecture && preferences.fits_two_views) || !self.model.shown_views().has_picture();

@@ -22,7 +22,7 @@ use crate::source::Capabilities;
 use crate::words::home as words;
 
 /// The elements of the picture.
-fn picture_details(pace: Pace) -> Details {
+pub fn picture_details(pace: Pace) -> Details {
     Details {
         disks: false,
         legend: false,
@@ -35,7 +35,7 @@ fn picture_details(pace: Pace) -> Details {
 }
 
 /// The space for a picture of this size, with a font that scales with it.
-fn picture_space(size: Size) -> Space {
+pub fn picture_space(size: Size) -> Space {
     const WIDTH_IN_EMS: f64 = 52.0;
     const HEIGHT_IN_EMS: f64 = 42.0;
     const MIN_FONT_PX: f64 = 11.5;

@@ -17,7 +17,6 @@ use crate::model::Action;
 use crate::model::home::{Fault, Home, HomeAction, MAX_AGE, PROTOCOLS};
 use crate::model::speed::Speed;
 use crate::model::tests::Page;
-use crate::scene::geometry_tests::LabelCoverage;
 use crate::scene::layout::{Layout, Size};
 use crate::scene::motion::{Micros, Pace};
 use crate::{link, sweep};
@@ -135,31 +134,6 @@ fn count_logs(shapes: &[Shape]) -> usize {
         total += count_logs(shape.children());
     }
     total
-}
-
-#[test]
-fn moving_labels_are_rarely_covered() {
-    for protocol in (0..PROTOCOLS.len()).step_by(sweep::stride()) {
-        for is_cut in [false, true] {
-            let mut page = open_home_page(protocol);
-            if is_cut {
-                page.inject(Fault::TogglePartition);
-            }
-            let [wide, laptop, phone] = PICTURE_SIZES;
-            let low_phone = Size { height: 340.0, ..phone };
-            let mut coverages = [wide, laptop, phone, low_phone]
-                .map(|size| LabelCoverage::new(picture_space(size), picture_details(Pace::Smooth)));
-            for _ in 0..200 {
-                page.dispatch(Action::Frame(100.0));
-                for coverage in &mut coverages {
-                    coverage.add_frame(&page.home().view, page.model.run().cursor.time);
-                }
-            }
-            for coverage in coverages {
-                coverage.assert_rare(&format!("{}, cut: {is_cut}", page.home().view.name));
-            }
-        }
-    }
 }
 
 #[test]

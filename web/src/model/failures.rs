@@ -205,7 +205,7 @@ fn stalled_request(operation: &OperationView, view: &View, is_weakened: bool) ->
 fn has_messages_in_flight(view: &View, node: NodeId) -> bool {
     let involves_node = |message: &MessageView| {
         [message.from, message.to].contains(&Endpoint::Node(node))
-            && !view_model::message_display(&message.content).letter.is_empty()
+            && !view_model::message_display(&message.content).kind.is_routine()
     };
     view.messages.values().any(involves_node) || view.nodes.values().any(|node| !node.waiting.is_empty())
 }

@@ -14,13 +14,14 @@ use quorumscope_lab::view::{Liveness, MessageView, NodeView, View};
 use super::challenge::{ChallengeAction, Game};
 use super::selection::{Selection, Tool};
 use super::{Action, Model, Screen};
+use crate::scene::bundle::{self, MessageKey};
 use crate::scene::ring::{groups, is_cut};
 use crate::words::act;
 
 #[path = "menu_hard.rs"]
 mod hard;
 
-/// The most messages that a node's menu lists. The oldest come first, so held messages stay in the list.
+/// The most messages or bundles that a node's menu lists. The oldest come first, so held messages stay in the list.
 const MAX_LISTED_MESSAGES: usize = 40;
 /// The latency of a slow disk, and the range of a normal one.
 const SLOW_DISK: TimeDelta = TimeDelta::from_millis(100);
@@ -90,6 +91,25 @@ fn sides_isolating(view: &View, node: NodeId) -> Option<Vec<Vec<NodeId>>> {
     Some(sides)
 }
 
+/// The items that select the messages from or to `node`. If there are too many, a bundle has one item.
+fn message_list(view: &View, node: NodeId) -> Vec<MenuItem> {
+    let endpoint = Endpoint::Node(node);
+    let mut bundles = bundle::in_flight(view);
+    bundles.retain(|bundle| bundle.from == endpoint || bundle.to == endpoint);
+    let message_count: usize = bundles.iter().map(|bundle| bundle.keys.len()).sum();
+
+    let mut items = Vec::new();
+    for bundle in bundles.iter().take(MAX_LISTED_MESSAGES) {
+        let messages_per_item = if message_count > MAX_LISTED_MESSAGES { bundle.keys.len() } else { 1 };
+        for (record, copy) in bundle.keys.iter().step_by(messages_per_item) {
+            let Some(message) = view.messages.get(&(*record, *copy)) else { continue };
+            let select = Action::Select(Some(Selection::Message(*record, *copy)));
+            items.push(action_item("menu-message", &act::message_label(message, messages_per_item - 1), select));
+        }
+    }
+    items
+}
+
 impl Model {
     /// Returns the menu of the selection, if it has any action. `has_details` adds an item that opens the inspector.
     #[must_use]
@@ -113,7 +133,7 @@ impl Model {
             Selection::Message(id, copy) => match self.run().cursor.view.messages.get(&(id, copy)) {
                 // A menu that follows a moving message could not be used.
                 Some(message) if self.player().playback.playing && !message.held => return None,
-                Some(message) => self.message_items(id, copy, message),
+                Some(message) => self.with_bundle_item((id, copy), self.message_items(id, copy, message)),
                 None => Vec::new(),
             },
             Selection::Entry(..) | Selection::Client(_) | Selection::Record(_) => return None,
@@ -140,15 +160,7 @@ impl Model {
                     items.push(action_item("menu-link", &act::link_action_label(act::LINK, id, *peer), select));
                 }
             }
-            MenuPage::Messages => {
-                let endpoint = Endpoint::Node(id);
-                let messages =
-                    view.messages.iter().filter(|(_, message)| message.from == endpoint || message.to == endpoint);
-                for ((record, copy), message) in messages.take(MAX_LISTED_MESSAGES) {
-                    let select = Action::Select(Some(Selection::Message(*record, *copy)));
-                    items.push(action_item("menu-message", &act::message_label(message), select));
-                }
-            }
+            MenuPage::Messages => items.append(&mut message_list(view, id)),
             MenuPage::Attacks => {}
         }
         items
@@ -245,6 +257,15 @@ impl Model {
             }
         };
         vec![toggle_item(from, to), toggle_item(to, from)]
+    }
+
+    /// Puts an item before `items` that selects the next message of the bundle, if the message `key` is not alone.
+    fn with_bundle_item(&self, key: MessageKey, mut items: Vec<MenuItem>) -> Vec<MenuItem> {
+        if let Some((id, copy)) = bundle::next_in_bundle(&self.run().cursor.view, key) {
+            let select = Action::Select(Some(Selection::Message(id, copy)));
+            items.insert(0, action_item("menu-next-message", act::NEXT_IN_BUNDLE, select));
+        }
+        items
     }
 
     fn message_items(&self, id: RecordId, copy: u32, message: &MessageView) -> Vec<MenuItem> {

@@ -31,7 +31,8 @@ impl Model {
             }),
             Selection::Message(id, copy) => {
                 let name = MessageName::for_key(&self.run().cursor.view, (id, copy))?;
-                self.move_items(game, &|legal_move, _| legal_move.message == Some(name))
+                let moves = self.move_items(game, &|legal_move, _| legal_move.message == Some(name));
+                self.with_bundle_item((id, copy), moves)
             }
             Selection::Entry(..) | Selection::Client(_) | Selection::Record(_) => return None,
         };

@@ -167,11 +167,42 @@ fn drop_removes_only_the_selected_copy() {
         let later_copy = copies_in_flight(&page).into_iter().find(|copy| *copy != first_copy).expect("two copies");
 
         page.dispatch(Action::Select(Some(Selection::Message(id, later_copy))));
-        assert_eq!(item_ids(&page), ["menu-first-copy"]);
+        let mut offered_ids = item_ids(&page);
+        offered_ids.retain(|id| *id != "menu-next-message");
+        assert_eq!(offered_ids, ["menu-first-copy"]);
         click_item(&mut page, "menu-first-copy");
         click_item(&mut page, "menu-drop");
         assert_eq!(copies_in_flight(&page), [later_copy], "held: {is_held}");
     }
+}
+
+/// The keyboard needs only the menus: a node's menu lists each bundle, and a message's menu leads through its bundle.
+#[test]
+fn menus_reach_and_drop_every_message_of_a_bundle() {
+    const COPY_COUNT: usize = 45;
+    let (mut page, (id, _)) = open_at_first_message("raft");
+    for _ in 1..COPY_COUNT {
+        page.dispatch(Action::Execute(Command::Duplicate(id)));
+    }
+    let view = page.model.run().cursor.view.clone();
+    let (_, message) = view.messages.iter().find(|((sent, _), _)| *sent == id).expect("it is in flight");
+    let Endpoint::Node(receiver) = message.to else { panic!("the first message goes to a node") };
+    let items = page.model.node_items(receiver, MenuPage::Messages);
+    let bundle_item = items.into_iter().find(|item| item.label.contains("and 44 more")).expect("the bundle is listed");
+    page.dispatch(bundle_item.action);
+
+    let mut selections = Vec::new();
+    while !selections.contains(&page.model.player().selection) {
+        selections.push(page.model.player().selection);
+        click_item(&mut page, "menu-next-message");
+    }
+    assert_eq!(selections.len(), COPY_COUNT);
+
+    while !item_ids(&page).contains(&"menu-drop") {
+        click_item(&mut page, "menu-next-message");
+    }
+    click_item(&mut page, "menu-drop");
+    assert_eq!(page.model.run().cursor.view.messages.len(), view.messages.len() - 1);
 }
 
 #[test]

@@ -9,12 +9,12 @@ use quorumscope_core::internal::small_sort;
 use quorumscope_core::record::Command;
 use quorumscope_core::types::{LogIndex, NodeId};
 use quorumscope_figure::draw::cluster::{ClusterPicture, Details, Highlights};
+use quorumscope_figure::draw::node;
 use quorumscope_figure::draw::traffic::TrafficFrame;
-use quorumscope_figure::draw::{message, node, wording};
 use quorumscope_figure::shape::colour::{BAD, FOREGROUND, MUTED};
 use quorumscope_figure::shape::{Bounds, Shape, bounding_box, stroke};
 use quorumscope_lab::presentation::step::Compared;
-use quorumscope_lab::presentation::view_model::{self, MessageKind};
+use quorumscope_lab::presentation::view_model;
 use quorumscope_lab::view::View;
 use yew::prelude::*;
 
@@ -158,7 +158,7 @@ pub fn Stage(props: &Props) -> Html {
                 }
             </svg>
             { menu.unwrap_or_default() }
-            if details.legend { { memoized((view.clone(), !props.recent.losses.is_empty(), cluster.clone()), ring_legend) } }
+            if details.legend { { memoized((view.clone(), !props.recent.losses.is_empty(), *details), ring_legend) } }
             if details.controls && details.tools { { memoized(tools_props(props), tool_buttons) } }
         </div>
     }
@@ -324,27 +324,18 @@ pub(super) struct LegendProps {
 
 /// Explains what is on the stage now, and nothing else.
 pub(super) fn legend(props: &LegendProps) -> Html {
-    render_legend(props, Details::default(), &[])
+    render_legend(props, Details::default())
 }
 
-fn ring_legend((view, has_recent_loss, cluster): &(Shared<View>, bool, Shared<ClusterPicture>)) -> Html {
-    render_legend(
-        &LegendProps { view: view.clone(), has_recent_loss: *has_recent_loss, is_ring: true },
-        cluster.details,
-        &cluster.message_symbols(),
-    )
+fn ring_legend((view, has_recent_loss, details): &(Shared<View>, bool, Details)) -> Html {
+    render_legend(&LegendProps { view: view.clone(), has_recent_loss: *has_recent_loss, is_ring: true }, *details)
 }
 
-fn render_legend(
-    LegendProps { view, has_recent_loss, is_ring }: &LegendProps,
-    details: Details,
-    kinds: &[MessageKind],
-) -> Html {
+fn render_legend(LegendProps { view, has_recent_loss, is_ring }: &LegendProps, details: Details) -> Html {
     /// The most terms in the legend. Further terms are identified by their numbers alone.
     const MAX_TERMS: usize = 4;
     let terms = table::legend_terms(view, if details.terms { MAX_TERMS } else { 0 });
-    let symbol = |kind: &MessageKind| (message::sample(*kind, Point::default(), 1.0), wording::kind(view, *kind));
-    let mut symbols: Vec<_> = kinds.iter().map(symbol).collect();
+    let mut symbols = Vec::new();
     if *is_ring && details.timers && view.nodes.values().any(|node| node.status.timer.is_some()) {
         symbols.push((Shape::path("M0-10A10 10 0 1 1-8.700-5", stroke(MUTED, 4.5)), words::TIMER));
     }

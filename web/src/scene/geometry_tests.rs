@@ -12,7 +12,7 @@ use quorumscope_figure::draw::traffic::TrafficFrame;
 use quorumscope_figure::draw::{lanes, round};
 use quorumscope_figure::lessons::{self, PageDisplay, Panels};
 use quorumscope_figure::scene::route::route;
-use quorumscope_figure::shape::{Bounds, Geometry, Selection, Shape, coverage, legibility_faults};
+use quorumscope_figure::shape::{Bounds, Geometry, Selection, Shape, legibility_faults};
 use quorumscope_figure::{Figure, Overrides, Script, names, pages};
 use quorumscope_lab::presentation::chart::{Chart, Charts};
 use quorumscope_lab::presentation::lanes::Lanes;
@@ -71,6 +71,11 @@ fn is_dot(message: &Shape) -> bool {
     message.children().iter().any(|part| matches!(part.geometry, Geometry::Circle(..)))
 }
 
+/// Whether a shape is a message with a label.
+fn is_label(shape: &Shape) -> bool {
+    shape.interaction.as_ref().is_some_and(|hooks| hooks.class.ends_with("labelled"))
+}
+
 fn message_shapes(cluster: &ClusterPicture, view: &View, time: Micros) -> Vec<Shape> {
     cluster.messages(
         view,
@@ -82,51 +87,6 @@ fn message_shapes(cluster: &ClusterPicture, view: &View, time: Micros) -> Vec<Sh
 /// The smallest legible radius of a node, in pixels.
 const MIN_NODE_RADIUS: f64 = 22.0;
 
-/// A label counts as covered from this share of its area on.
-const COVERED_SHARE: f64 = 0.3;
-
-/// Counts the frames of a run in which nodes, logs or other labels overlap at least 30 % of a message's label.
-pub struct LabelCoverage {
-    space: Space,
-    details: Details,
-    labelled_frames: u32,
-    covered_frames: u32,
-}
-
-impl LabelCoverage {
-    pub fn new(space: Space, details: Details) -> Self {
-        Self { space, details, labelled_frames: 0, covered_frames: 0 }
-    }
-
-    pub fn add_frame(&mut self, view: &View, time: Micros) {
-        if view.messages.is_empty() {
-            return;
-        }
-        let layout = Layout::scrollable(self.space, &self.details.participants(view));
-        let cluster = ClusterPicture::new(view, layout, self.details, false);
-        let mut shapes = message_shapes(&cluster, view, time);
-        let count = shapes.len();
-        shapes.extend(cluster.nodes(&Highlights::default()));
-        // A shape can only be covered by those that are painted after it.
-        let shares = (0..count).filter_map(|index| coverage(&shapes[index..=index], &shapes[index + 1..]));
-        if let Some(worst_share) = shares.reduce(f64::max) {
-            self.labelled_frames += 1;
-            if worst_share >= COVERED_SHARE {
-                self.covered_frames += 1;
-            }
-        }
-    }
-
-    /// Asserts that at most 5 % of the frames with a label have a covered one.
-    pub fn assert_rare(&self, case: &str) {
-        let Self { labelled_frames, covered_frames, space, .. } = self;
-        let report = format!("{case}, {} wide: {covered_frames} of {labelled_frames} frames", space.size.width);
-        println!("{report}");
-        assert!(*labelled_frames >= 10, "{report}");
-        assert!(covered_frames * 20 <= *labelled_frames, "{report}");
-    }
-}
-
 /// Returns all layout defects in the cluster picture of a view.
 fn cluster_flaws(view: &View, time: Time, space: Space, details: Details) -> Vec<String> {
     let cluster = ClusterPicture::new(view, Layout::scrollable(space, &details.participants(view)), details, false);
@@ -136,7 +96,7 @@ fn cluster_flaws(view: &View, time: Time, space: Space, details: Details) -> Vec
     let mut shapes = cluster.background(view, None);
     let messages = message_shapes(&cluster, view, time);
     let mut from_first_label =
-        messages.iter().skip_while(|message| count_texts(message.children(), "message-name") == 0);
+        messages.iter().skip_while(|message| !is_label(message));
     let dots_are_behind = !from_first_label.any(is_dot);
     shapes.extend(messages);
     shapes.extend(cluster.nodes(&Highlights::default()));
@@ -330,29 +290,6 @@ fn cluster_labels_are_never_obscured() {
     assert!(flaws.is_empty(), "{} flaws:\n{}", flaws.len(), flaws.join("\n"));
 }
 
-/// Samples the Laboratory's picture, with and without its side panel, while the built-in runs play.
-#[test]
-fn labels_of_built_in_runs_are_rarely_covered() {
-    const FRAME_US: usize = 7_001;
-    const LONGEST_US: u64 = 2_500_000;
-    let viewport = Viewport::new(Size { width: 1440.0, height: 900.0 }, false);
-    let details = Details::default();
-    let names = ["cut-off-leader", "leader-lost", "pbft-two-liars", "hotstuff-silent-leader", "paxos-chosen-unknown"];
-    for name in names.into_iter().step_by(sweep::stride()) {
-        let mut figure = load_figure(name);
-        let end = figure.script().end.min(Time(LONGEST_US));
-        while !figure.prepare(end) {}
-        for width in [1440.0, 1060.0] {
-            let mut label_coverage =
-                LabelCoverage::new(viewport.cluster_space(Size { width, height: 500.0 }, details), details);
-            for time in (0..end.0).step_by(FRAME_US) {
-                label_coverage.add_frame(figure.view(Time(time)), Micros(time as f64));
-            }
-            label_coverage.assert_rare(name);
-        }
-    }
-}
-
 #[test]
 fn commit_text_fits_its_background() {
     let mut figure = load_figure("nodes = 5\nuntil = '1s'");
@@ -423,12 +360,12 @@ fn broadcast_messages_do_not_overlap_at_departure() {
             view,
             Micros::from(at),
         );
-        let labels = shapes.chunks(1).filter(|message| coverage(message, &[]).is_some());
+        let labels = shapes.iter().filter(|shape| is_label(shape));
         assert_eq!(labels.count(), 1, "a broadcast has one label");
         let mut positions = Vec::new();
         for message in view.messages.values() {
             let lane = route(&layout, &[], message.from, message.to).expect("both nodes are in the layout");
-            positions.push(position(message, &lane, Micros::from(at), Pace::Smooth));
+            positions.push(position(message.from, message.to, &lane, 0.0));
         }
         assert_eq!(positions.len(), 4);
         for (index, point) in positions.iter().enumerate() {

@@ -62,6 +62,8 @@ impl Transition {
 
         let participants = inputs.details.participants(&inputs.view);
         let space = inputs.space;
+        // Messages keep their labels from one picture to the next, until the nodes have come to rest in new places.
+        let mut label_history = self.last_render.as_ref().map(|render| render.cluster.label_history.clone());
         let target = match self.target.take() {
             Some(target) if target.participants == participants && target.space == space => target,
             previous => {
@@ -73,6 +75,7 @@ impl Transition {
                 {
                     self.animation = Some(Animation { start_layout: render.cluster.layout.clone(), start_ms: now_ms });
                 }
+                label_history = None;
                 let layout = Layout::scrollable(space, &participants);
                 TargetLayout { participants, space, layout }
             }
@@ -81,6 +84,7 @@ impl Transition {
         let has_ended = self.animation.as_ref().is_some_and(|animation| now_ms - animation.start_ms >= TRANSITION_MS);
         if has_ended {
             self.animation = None;
+            label_history = None;
         }
         let layout = match &self.animation {
             Some(animation) => {
@@ -90,7 +94,9 @@ impl Transition {
             None => target.layout.clone(),
         };
 
-        let cluster = Shared::new(ClusterPicture::new(&inputs.view, layout, inputs.details, inputs.weakened));
+        let mut cluster = ClusterPicture::new(&inputs.view, layout, inputs.details, inputs.weakened);
+        cluster.label_history = label_history.unwrap_or_default();
+        let cluster = Shared::new(cluster);
         self.last_render = Some(Render { inputs, cluster: cluster.clone() });
         self.target = Some(target);
         cluster

@@ -3,10 +3,12 @@
 //! Pure geometry, which the components under `parts` draw. Most of it is shared with figures.
 
 #[cfg(test)]
-pub mod geometry_tests;
+mod geometry_tests;
 pub mod glide;
+#[cfg(test)]
+mod label_tests;
 pub mod menu;
 pub mod step_lane;
 pub mod viewport;
 
-pub use quorumscope_figure::scene::{geometry, glyph, lanes, layout, motion, ring, ruler, sides, steps, table};
+pub use quorumscope_figure::scene::{bundle, geometry, glyph, lanes, layout, motion, ring, ruler, sides, steps, table};

@@ -21,6 +21,10 @@ const TOOL_MENU_WIDTH: f64 = 1180.0;
 const NARROW_WIDTH: f64 = 900.0;
 /// Up to this width, the page uses the phone layout, with bottom sheets.
 const PHONE_WIDTH: f64 = 560.0;
+/// From this width and this ratio of width to height, the table is beside the picture. Below it, the table would leave
+/// the ring a flat strip.
+const TABLE_BESIDE_WIDTH: f64 = 1_200.0;
+const TABLE_BESIDE_ASPECT: f64 = 1.7;
 /// From this height, a comparison has tables below its pictures.
 const TALL_HEIGHT: f64 = 1_000.0;
 /// Up to this height, the bars are more compact.
@@ -76,6 +80,12 @@ impl Viewport {
     pub fn fits_two_views(self) -> bool {
         let threshold = if self.is_phone() { LOW_HEIGHT } else { SHORT_HEIGHT };
         self.size.height > threshold
+    }
+
+    /// Whether the Laboratory's table is beside the ring instead of below it.
+    #[must_use]
+    pub fn has_table_beside(self) -> bool {
+        self.size.width >= TABLE_BESIDE_WIDTH && self.size.width >= TABLE_BESIDE_ASPECT * self.size.height
     }
 
     /// Whether the logs fit below the pictures of two runs.
@@ -191,6 +201,13 @@ mod tests {
             assert!(height / 450.0 - viewport.scale < 0.01, "{viewport:?}");
         }
         assert_eq!(viewport(390.0, 844.0, true).scale, 1.0, "nothing is made smaller");
+    }
+
+    #[test]
+    fn wide_window_has_table_beside_ring() {
+        let windows = [(1366.0, 650.0), (1280.0, 720.0), (1920.0, 950.0), (1440.0, 900.0), (1024.0, 576.0)];
+        let has_table_beside = windows.map(|(width, height)| viewport(width, height, false).has_table_beside());
+        assert_eq!(has_table_beside, [true, true, true, false, false]);
     }
 
     #[test]

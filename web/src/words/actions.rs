@@ -34,12 +34,16 @@ pub mod act {
         }
     }
 
-    /// Button that selects a message.
+    /// Button that selects the next message of a bundle.
+    pub const NEXT_IN_BUNDLE: &str = "Next in bundle";
+
+    /// Button that selects a message. `unlisted_count` further messages of its bundle have no button.
     #[must_use]
-    pub fn message_label(message: &MessageView) -> String {
+    pub fn message_label(message: &MessageView, unlisted_count: usize) -> String {
         let name = view_model::message_display(&message.content).name;
         let state = if message.held { ", held" } else { "" };
-        format!("{name} {}→{}{state}", message.from, message.to)
+        let others = if unlisted_count > 0 { format!(" and {unlisted_count} more") } else { String::new() };
+        format!("{name}{others} {}→{}{state}", message.from, message.to)
     }
 
     /// The label `text`, followed by one direction of a link.

@@ -238,23 +238,13 @@ pub mod help {
     ];
     /// Heading of the message legend.
     pub const MESSAGES_TITLE: &str = "Messages";
-
-    #[cfg(test)]
-    mod tests {
-        use quorumscope_lab::presentation::view_model::MessageKind;
-
-        #[test]
-        fn message_kinds_have_help_and_manual_entry() {
-            let manual = include_str!("../../../docs/reference/picture.md");
-            let is_in_manual = |shape: &str, letter: &str| {
-                manual.lines().any(|line| line.starts_with(&format!("| {shape} | {letter} |")))
-            };
-            for kind in MessageKind::all() {
-                assert!(!kind.help().is_empty(), "{kind:?}");
-                let (shape, letter, _) = kind.appearance();
-                let shape = format!("{shape:?}").to_lowercase();
-                assert!(letter.is_empty() || is_in_manual(&shape, letter), "{kind:?}: {shape} {letter}");
-            }
-        }
-    }
+    /// Each appearance of a message and its meaning.
+    pub const MESSAGES: [(&str, &str); 6] = [
+        ("Commit x=3", "a message, with the request that it is about"),
+        ("Prepare ×15", "a bundle: 15 messages of one kind on one link"),
+        ("✓  ✕ in a pill", "a response that accepts, or rejects"),
+        ("dot on an arrow", "a message without space for its name; select it to see the name"),
+        ("small hollow dot", "a heartbeat, a status report, or a request for missing data"),
+        ("dotted outline", "the message is held"),
+    ];
 }

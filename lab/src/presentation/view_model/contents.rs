@@ -8,6 +8,7 @@ use quorumscope_core::internal::small_sort;
 use quorumscope_core::machine::session::Payload;
 use quorumscope_core::protocol::Outcome;
 use quorumscope_core::record::{ClientOperation, Endpoint, Verdict};
+use quorumscope_core::replica::Batch;
 use quorumscope_core::types::{ClientId, LogIndex, NodeId, Term};
 
 use super::{EntryClass, Glyph, MessageDisplay, is_running};
@@ -56,6 +57,8 @@ impl ShownValue {
 pub struct MessageLabel {
     /// A short name: `AppendEntries`, `vote`. Empty for routine traffic, such as a heartbeat or the response to one.
     pub name: String,
+    /// The request that a vote is for, such as `x=3`, if a node still stores it.
+    pub request: Option<String>,
     /// The first values that the message carries.
     pub values: Vec<ShownValue>,
     /// The number of further values.
@@ -65,6 +68,18 @@ pub struct MessageLabel {
 impl MessageLabel {
     pub(crate) fn named(name: impl Into<String>) -> Self {
         Self { name: name.into(), ..Self::default() }
+    }
+
+    /// Names the first request of `batch`, which the message votes for, and counts the others.
+    pub(crate) fn voting_for(mut self, batch: &Batch) -> Self {
+        if !batch.is_empty()
+            && let Some(entry) = batch.entries(LogIndex::ZERO, Term::default()).iter().next()
+        {
+            let first = ShownValue::from_entry(entry).label;
+            let others = batch.len() - 1;
+            self.request = Some(if others == 0 { first } else { format!("{first} +{others}") });
+        }
+        self
     }
 
     /// Adds entries. Retries are recognised if the log of the `sender` is given.
@@ -94,7 +109,7 @@ impl MessageLabel {
 pub fn message_label(view: &View, message: &MessageView, display: &MessageDisplay) -> MessageLabel {
     let client_at = |endpoint| if let Endpoint::Client(client) = endpoint { Some(client) } else { None };
     match &message.content {
-        Content::Peer(_) if display.letter.is_empty() => MessageLabel::default(),
+        Content::Peer(_) if display.kind.is_routine() => MessageLabel::default(),
         Content::Peer(content) => {
             let receiver = if let Endpoint::Node(node) = message.to { view.nodes.get(&node) } else { None };
             let context = MessageContext { view, message, receiver };

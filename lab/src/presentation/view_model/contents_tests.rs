@@ -5,6 +5,7 @@ use quorumscope_core::protocol::ReadConsistency;
 use quorumscope_core::types::Time;
 
 use super::*;
+use crate::presentation::view_model::MessageKind;
 use crate::protocols::ProtocolName;
 use crate::scenario::{Run, Scenario};
 
@@ -56,6 +57,22 @@ fn write_is_visible_from_request_to_commit() {
             .filter_map(|view| Some(request_status(view.clients.values().next()?.operations.last()?).state))
             .collect();
         assert_eq!((states[0].as_str(), states[states.len() - 1].as_str()), ("waiting", "ok"), "{protocol:?}");
+    }
+}
+
+#[test]
+fn votes_name_their_request() {
+    let cases = [
+        (ProtocolName::Pbft, MessageKind::Prepare),
+        (ProtocolName::Pbft, MessageKind::Commit),
+        (ProtocolName::HotStuff, MessageKind::Vote),
+    ];
+    for (protocol, kind) in cases {
+        let is_vote_for_write = |(message, label): (&MessageView, MessageLabel)| {
+            super::super::message_display(&message.content).kind == kind && label.request.as_deref() == Some("x=1")
+        };
+        let views = views_after_each_event(&single_write_scenario(protocol));
+        assert!(views.iter().flat_map(message_labels).any(is_vote_for_write), "{kind:?}");
     }
 }
 

@@ -1,4 +1,4 @@
-//! The shape, letter and name of each message kind.
+//! The name and the fill of each message kind.
 //!
 //! Kinds are defined by purpose, so that protocols can share them. A protocol adds its own with
 //! [`MessageKind::ProtocolSpecific`].
@@ -6,51 +6,39 @@
 use quorumscope_core::types::{Digest, Term};
 
 use super::vote_tag::VoteTag;
-use crate::protocols::ProtocolName;
 use crate::protocols::paxos;
 use crate::text::{Values, fill_texts};
 
 /// How a kind of message is drawn and named.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct MessageStyle {
-    pub(crate) shape: Shape,
-    pub(crate) letter: &'static str,
     pub(crate) fill: FillStyle,
-    /// The name in the legend.
+    /// The name that all messages of the kind share.
     pub(crate) label: &'static str,
-    /// The description in the help panel.
-    pub(crate) help: &'static str,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) enum FillStyle {
     Filled,
     Hollow,
-    /// Hollow, with the outcome symbol in place of the letter.
+    /// Hollow, with the outcome symbol before the name.
     Response,
 }
 
 macro_rules! kinds {
-    ($($kind:ident: $shape:ident, $letter:literal, $fill:ident, $label:literal, $help:literal;)+) => {
-        /// The purpose of a message, in legend order.
+    ($($kind:ident: $fill:ident, $label:literal, $doc:literal;)+) => {
+        /// The purpose of a message.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
         pub enum MessageKind {
-            $(#[doc = $help] $kind,)+
+            $(#[doc = $doc] $kind,)+
             /// A kind that one protocol defines for itself.
             ProtocolSpecific(&'static MessageStyle),
         }
 
         impl MessageKind {
-    /// A Paxos acceptor's promise, or its rejection of a ballot.
-    pub const PROMISE: Self = Self::ProtocolSpecific(paxos::messages::PROMISE);
-
-            const SHARED: &[Self] = &[$(Self::$kind),+];
-
             fn style(self) -> &'static MessageStyle {
                 match self {
-                    $(Self::$kind => {
-                        &MessageStyle { shape: Shape::$shape, letter: $letter, fill: FillStyle::$fill, label: $label, help: $help }
-                    })+
+                    $(Self::$kind => &MessageStyle { fill: FillStyle::$fill, label: $label },)+
                     Self::ProtocolSpecific(style) => style,
                 }
             }
@@ -59,53 +47,36 @@ macro_rules! kinds {
 }
 
 kinds! {
-    Append: Square, "A", Filled, "append", "Raft, hybrid: append with entries";
-    AppendReply: Square, "A", Response, "append reply", "the reply; hybrid: the acknowledgement";
-    Heartbeat: Dot, "", Hollow, "heartbeat", "append without entries: a heartbeat, or certificates";
-    VoteRequest: Diamond, "V", Filled, "vote request", "Raft: requests a vote";
-    VoteReply: Diamond, "V", Response, "vote reply", "the reply; hybrid: a vote for the next term";
-    PreVoteRequest: Triangle, "P", Filled, "pre-vote", "Raft: asks whether a vote would be granted";
-    PreVoteReply: Triangle, "P", Response, "pre-vote reply", "the reply";
-    ClientRequest: Pill, "C", Filled, "client's request", "a client's request";
-    ClientResponse: Pill, "C", Response, "answer to a client", "the response: +, −, or ? if the outcome is unknown";
-    Snapshot: Block, "S", Filled, "snapshot chunk", "a chunk of a snapshot or of a checkpoint's state";
-    SnapshotReply: Block, "S", Response, "snapshot reply", "how much has been received, or which chunk is requested";
-    ReadIndex: Pill, "R", Filled, "read index request", "Raft: requests a read index";
-    ReadIndexReply: Pill, "R", Response, "read index reply", "the reply";
-    TimeoutNow: Diamond, "T", Filled, "timeout now", "Raft: tells a node to start an election at once";
-    Forwarded: Pill, "F", Filled, "forwarded request", "requests that a node forwards to the leader";
-    Proposal: Square, "P", Filled, "proposal", "PBFT: pre-prepare; HotStuff: proposal of a block";
-    Prepare: Diamond, "p", Hollow, "prepare", "PBFT: prepare";
-    Vote: Diamond, "v", Hollow, "vote", "HotStuff: vote for a block";
-    Commit: Diamond, "c", Filled, "commit", "PBFT: commit";
-    Certificate: Square, "Q", Hollow, "certificate", "HotStuff: a quorum's votes for a block (QC)";
-    Checkpoint: Block, "K", Hollow, "checkpoint",
+    Append: Filled, "append", "Raft, hybrid: append with entries";
+    AppendReply: Response, "append reply", "the reply; hybrid: the acknowledgement";
+    Heartbeat: Hollow, "heartbeat", "append without entries: a heartbeat, or certificates";
+    VoteRequest: Filled, "vote request", "Raft: requests a vote";
+    VoteReply: Response, "vote reply", "the reply; hybrid: a vote for the next term";
+    PreVoteRequest: Filled, "pre-vote", "Raft: asks whether a vote would be granted";
+    PreVoteReply: Response, "pre-vote reply", "the reply";
+    ClientRequest: Filled, "client's request", "a client's request";
+    ClientResponse: Response, "answer to a client", "the response to a client";
+    Snapshot: Filled, "snapshot chunk", "a chunk of a snapshot or of a checkpoint's state";
+    SnapshotReply: Response, "snapshot reply", "how much has been received, or which chunk is requested";
+    ReadIndex: Filled, "read index request", "Raft: requests a read index";
+    ReadIndexReply: Response, "read index reply", "the reply";
+    TimeoutNow: Filled, "timeout now", "Raft: tells a node to start an election at once";
+    Forwarded: Filled, "forwarded request", "requests that a node forwards to the leader";
+    Proposal: Filled, "proposal", "PBFT: pre-prepare; HotStuff: proposal of a block";
+    Prepare: Hollow, "prepare", "PBFT: prepare";
+    Vote: Hollow, "vote", "HotStuff: vote for a block";
+    Commit: Filled, "commit", "PBFT: commit";
+    Certificate: Hollow, "certificate", "HotStuff: a quorum's votes for a block (QC)";
+    Checkpoint: Hollow, "checkpoint",
         "checkpoint: a replica's signed state; also the final state of an epoch or of PBFT";
-    ViewChange: Triangle, "V", Filled, "view change",
+    ViewChange: Filled, "view change",
         "PBFT: view change; HotStuff: timeout; hybrid: request for a later term";
-    NewView: Triangle, "N", Filled, "new view",
+    NewView: Filled, "new view",
         "PBFT: new view; HotStuff: a quorum's timeouts (TC); hybrid: a term begins";
-    Query: Dot, "", Hollow, "status or fetch", "a replica's status, or a request for missing data";
-    Proof: Square, "D", Hollow, "catch-up proof", "missing data with proof; misbehaviour evidence; epoch certificates";
-    Alarm: Triangle, "!", Filled, "alarm", "hybrid: replicas report a high threat, or that it is over";
-    Stop: Square, "X", Filled, "end of an instance", "hybrid: stop statement, which ends two-round mode";
-}
-
-/// The shape in which a message is drawn.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Shape {
-    /// Messages that carry entries or proposals.
-    Square,
-    /// Votes.
-    Diamond,
-    /// Pre-votes, view changes and alarms.
-    Triangle,
-    /// Heartbeats and status queries, drawn small.
-    Dot,
-    /// Client requests, reads and their responses.
-    Pill,
-    /// Snapshots and checkpoints.
-    Block,
+    Query: Hollow, "status or fetch", "a replica's status, or a request for missing data";
+    Proof: Hollow, "catch-up proof", "missing data with proof; misbehaviour evidence; epoch certificates";
+    Alarm: Filled, "alarm", "hybrid: replicas report a high threat, or that it is over";
+    Stop: Filled, "end of an instance", "hybrid: stop statement, which ends two-round mode";
 }
 
 /// The symbol that shows a reply's outcome.
@@ -117,18 +88,6 @@ pub enum Glyph {
     Minus,
     /// Unknown.
     Question,
-}
-
-impl Glyph {
-    /// The symbol as text.
-    #[must_use]
-    pub fn text(self) -> &'static str {
-        match self {
-            Self::Plus => "+",
-            Self::Minus => "−",
-            Self::Question => "?",
-        }
-    }
 }
 
 /// The part of a snapshot that a message carries.
@@ -147,10 +106,6 @@ pub struct ChunkRange {
 pub struct MessageDisplay {
     /// The message's purpose.
     pub kind: MessageKind,
-    /// The shape to draw.
-    pub shape: Shape,
-    /// The letter inside the shape; empty for heartbeats. If `glyph` is set, it replaces the letter.
-    pub letter: &'static str,
     /// Filled for requests, hollow for replies and heartbeats.
     pub filled: bool,
     /// The outcome, if this is a reply.
@@ -174,32 +129,22 @@ pub struct MessageDisplay {
 }
 
 impl MessageKind {
-    /// The kinds of all protocols.
-    pub fn all() -> impl Iterator<Item = Self> {
-        let protocol_kinds = ProtocolName::ALL.into_iter().flat_map(|protocol| protocol.presentation().message_styles);
-        Self::SHARED.iter().copied().chain(protocol_kinds.copied().map(Self::ProtocolSpecific))
-    }
+    /// A Paxos acceptor's promise, or its rejection of a ballot.
+    pub const PROMISE: Self = Self::ProtocolSpecific(paxos::messages::PROMISE);
 
-    /// The name in the legend.
+    /// The name that all messages of this kind share.
     #[must_use]
     pub fn label(self) -> &'static str {
         self.style().label
     }
 
-    /// The description in the help panel.
+    /// Whether nodes also send this kind while nothing happens. Pictures do not name such messages.
     #[must_use]
-    pub fn help(self) -> &'static str {
-        self.style().help
+    pub fn is_routine(self) -> bool {
+        matches!(self, Self::Heartbeat | Self::Query)
     }
 
-    /// The shape, the letter, and whether the shape is filled.
-    #[must_use]
-    pub fn appearance(self) -> (Shape, &'static str, bool) {
-        let style = self.style();
-        (style.shape, style.letter, style.fill == FillStyle::Filled)
-    }
-
-    /// Whether this kind is a response. A response shows its outcome symbol in place of its letter.
+    /// Whether this kind is a response.
     #[must_use]
     pub fn is_response(self) -> bool {
         self.style().fill == FillStyle::Response
@@ -207,12 +152,9 @@ impl MessageKind {
 
     /// Builds the display data for a message of this kind. `name` is a template over `fields`.
     pub(crate) fn display(self, name: &str, fields: Values<'_>) -> MessageDisplay {
-        let (shape, letter, filled) = self.appearance();
         let display = MessageDisplay {
             kind: self,
-            shape,
-            letter,
-            filled,
+            filled: self.style().fill == FillStyle::Filled,
             glyph: None,
             term: None,
             vote_tag: None,

@@ -1,7 +1,7 @@
 //! Protocol-independent display data.
 //!
-//! Messages, roles, entries and outcomes get a shape, a letter, a symbol and text, so colour is never the only
-//! difference. The web UI decides layout, colours and animation. Read `kinds` for the shapes of messages, `messages`
+//! Messages, roles, entries and outcomes get a symbol and text, so colour is never the only
+//! difference. The web UI decides layout, colours and animation. Read `kinds` for the kinds of messages, `messages`
 //! for their contents, and `nodes`, `entries` and `outcomes` for the rest. Then read `explanation`, which covers events
 //! and their rules.
 
@@ -37,7 +37,7 @@ pub use contents::{
 pub(crate) use contents::{MessageContext, newest_command_holders};
 pub(crate) use entries::truncate_label;
 pub use entries::{EntryClass, EntryDisplay, entry_display};
-pub use kinds::{ChunkRange, Glyph, MessageDisplay, MessageKind, MessageStyle, Shape};
+pub use kinds::{ChunkRange, Glyph, MessageDisplay, MessageKind, MessageStyle};
 pub use messages::message_display;
 pub use nodes::{
     ByzantineVoters, RingStyle, RoleDisplay, available_attacks, bare_role, byzantine_voters, member_status_label,

@@ -60,7 +60,7 @@ fn append_display(indexes: core::ops::RangeInclusive<u64>) -> MessageDisplay {
 fn append_shows_entry_range_and_paper_fields() {
     let display = append_display(3..=5);
     assert_eq!(display.name, "AppendEntries 3–5");
-    assert_eq!((display.shape, display.letter, display.filled, display.glyph), (Shape::Square, "A", true, None));
+    assert_eq!((display.kind, display.filled, display.glyph), (MessageKind::Append, true, None));
     assert_eq!(display.term, Some(Term(2)));
     assert_eq!(display.fields[1], ("prevLogIndex", "2".into()));
     assert_eq!(display.fields[3], ("entries", "(3, t2) x=1, (4, t2) x=1, (5, t2) x=1".into()));
@@ -77,7 +77,7 @@ fn long_append_truncates_entry_list() {
 #[expect(clippy::reversed_empty_ranges, reason = "an append without entries")]
 fn empty_append_displays_as_heartbeat() {
     let display = append_display(1..=0);
-    assert_eq!((display.kind, display.shape, display.filled), (MessageKind::Heartbeat, Shape::Dot, false));
+    assert_eq!((display.kind, display.filled), (MessageKind::Heartbeat, false));
 }
 
 #[test]
@@ -85,7 +85,7 @@ fn replies_are_hollow_and_show_outcome() {
     for (granted, glyph) in [(true, Glyph::Plus), (false, Glyph::Minus)] {
         let reply = RequestVoteReply { term: Term(2), vote_granted: granted };
         let display = peer_message_display(&AnyMessage::Raft(Message::RequestVoteReply(reply)));
-        assert_eq!((display.shape, display.filled, display.glyph), (Shape::Diamond, false, Some(glyph)));
+        assert_eq!((display.filled, display.glyph), (false, Some(glyph)));
     }
 
     let outcome = AppendOutcome::Conflict { rejected: LogIndex(5), term: None, first: LogIndex(3) };
@@ -95,28 +95,7 @@ fn replies_are_hollow_and_show_outcome() {
         round: 1,
         promise: TimeDelta(0),
     })));
-    assert_eq!((display.shape, display.filled, display.glyph), (Shape::Square, false, Some(Glyph::Minus)));
-}
-
-#[test]
-fn message_kinds_are_distinct_without_colour() {
-    let kinds = [
-        MessageKind::Append,
-        MessageKind::AppendReply,
-        MessageKind::Heartbeat,
-        MessageKind::VoteRequest,
-        MessageKind::VoteReply,
-        MessageKind::PreVoteRequest,
-        MessageKind::PreVoteReply,
-        MessageKind::ClientRequest,
-        MessageKind::ClientResponse,
-        MessageKind::Snapshot,
-        MessageKind::SnapshotReply,
-    ];
-    let mut appearances: Vec<_> = kinds.iter().map(|kind| kind.appearance()).collect();
-    appearances.sort_unstable();
-    appearances.dedup();
-    assert_eq!(appearances.len(), kinds.len());
+    assert_eq!((display.filled, display.glyph), (false, Some(Glyph::Minus)));
 }
 
 #[test]

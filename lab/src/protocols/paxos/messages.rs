@@ -3,30 +3,14 @@
 use quorumscope_core::protocols::paxos::{Body, Message, Vote};
 
 use crate::presentation::view_model::kinds::FillStyle;
-use crate::presentation::view_model::{self, MessageDisplay, MessageKind, MessageStyle, Shape};
+use crate::presentation::view_model::{self, MessageDisplay, MessageKind, MessageStyle};
 use crate::text::{Count, text, values};
 
-const fn message_style(
-    shape: Shape,
-    letter: &'static str,
-    fill: FillStyle,
-    label: &'static str,
-    help: &'static str,
-) -> MessageStyle {
-    MessageStyle { shape, letter, fill, label, help }
-}
-
-const PREPARE: &MessageStyle =
-    &message_style(Shape::Diamond, "P", FillStyle::Filled, "prepare", "Paxos: requests a promise");
-pub(crate) const PROMISE: &MessageStyle =
-    &message_style(Shape::Diamond, "P", FillStyle::Response, "promise", "the reply; − rejects a ballot");
-const ACCEPT: &MessageStyle =
-    &message_style(Shape::Square, "a", FillStyle::Filled, "accept", "Paxos: proposes a value");
-const ACCEPTED: &MessageStyle = &message_style(Shape::Square, "a", FillStyle::Response, "accepted", "the reply");
-const CHOSEN: &MessageStyle =
-    &message_style(Shape::Square, "L", FillStyle::Hollow, "chosen", "Paxos: chosen values, for learners");
-
-pub(super) const MESSAGE_STYLES: &[&MessageStyle] = &[PREPARE, PROMISE, ACCEPT, ACCEPTED, CHOSEN];
+const PREPARE: &MessageStyle = &MessageStyle { fill: FillStyle::Filled, label: "prepare" };
+pub(crate) const PROMISE: &MessageStyle = &MessageStyle { fill: FillStyle::Response, label: "promise" };
+const ACCEPT: &MessageStyle = &MessageStyle { fill: FillStyle::Filled, label: "accept" };
+const ACCEPTED: &MessageStyle = &MessageStyle { fill: FillStyle::Response, label: "accepted" };
+const CHOSEN: &MessageStyle = &MessageStyle { fill: FillStyle::Hollow, label: "chosen" };
 
 pub(crate) fn display(message: &Message) -> MessageDisplay {
     use MessageKind::{Heartbeat, ProtocolSpecific, Query, Snapshot};

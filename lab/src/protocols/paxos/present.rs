@@ -21,7 +21,6 @@ pub(crate) static PRESENTATION: Presentation = Presentation {
     ineffective_leader_label: proposer_label,
     node_notes: board::node_notes,
     campaign_phrase: "started a ballot",
-    message_styles: messages::MESSAGE_STYLES,
     hard_state_phrase: "its promise and votes",
     persistence: (
         Rationale("An acceptor persists its promise and its votes before it replies.", "Paxos §2.5"),

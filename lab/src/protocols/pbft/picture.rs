@@ -3,7 +3,7 @@
 use quorumscope_core::crypto::Hash256;
 use quorumscope_core::entry::Entry;
 use quorumscope_core::internal::small_sort;
-use quorumscope_core::protocols::pbft::{HardState, Message, ReplicaStatus};
+use quorumscope_core::protocols::pbft::{HardState, Message, ReplicaStatus, VoteTarget};
 use quorumscope_core::record::{AnyHard, AnyMessage, Detail};
 use quorumscope_core::replica::Batch;
 use quorumscope_core::types::{LogIndex, NodeId, Sequence, Term};
@@ -21,8 +21,8 @@ pub(crate) fn pbft_message_label(message: &Message, view: &View) -> Option<Messa
         Message::PrePrepare(proposal) => {
             Some(batch_message_label("Pre-prepare", proposal.value.batch(), proposal.value.origin()))
         }
-        Message::Prepare(_) => Some(MessageLabel::named("Prepare")),
-        Message::Commit(_) => Some(MessageLabel::named("Commit")),
+        Message::Prepare(vote) => Some(vote_label("Prepare", vote.subject, view)),
+        Message::Commit(vote) => Some(vote_label("Commit", vote.subject, view)),
         Message::Requests(_) => Some(MessageLabel::named("forwarded")),
         Message::ViewChange(change) => {
             // The certificates in a view change are what keeps a prepared request at its sequence number (§4.4).
@@ -49,6 +49,19 @@ pub(crate) fn pbft_message_label(message: &Message, view: &View) -> Option<Messa
         | Message::Complaint(_)
         | Message::Epoch(_) => None,
     }
+}
+
+/// The label of a prepare or a commit, with the request if any replica stores the batch of `target`.
+fn vote_label(name: &str, target: VoteTarget, view: &View) -> MessageLabel {
+    let label = MessageLabel::named(name);
+    for (sequence, slot) in view.nodes.values().filter_map(pbft_hard_state).flat_map(|hard| &hard.slots) {
+        if *sequence == target.sequence
+            && let Some(value) = slot.value(target.hash)
+        {
+            return label.voting_for(value.batch());
+        }
+    }
+    label
 }
 
 /// The label of a message that carries a batch, which was first proposed in view `origin`.

@@ -8,11 +8,12 @@ use quorumscope_core::types::{LogIndex, NodeId};
 use quorumscope_lab::presentation::explanation::committed::CommitSupport;
 use quorumscope_lab::view::View;
 
-use super::card::Card;
 pub use super::details::Details;
 use super::labels::{LabelContent, NodeLabel};
 use super::log_tail::LogTailRows;
-use super::{card, client, failure, labels, node, node_set, violation};
+use super::traffic::LabelHistory;
+use super::{client, failure, labels, node, node_set, violation};
+use crate::scene::bundle::{self, Bundle};
 use crate::scene::geometry::Point;
 use crate::scene::glyph;
 use crate::scene::layout::{Layout, PartitionSide};
@@ -42,7 +43,9 @@ pub struct ClusterPicture {
     /// The optional elements to show.
     pub details: Details,
     pub(super) occupancy: Occupancy,
-    pub(super) cards: Vec<Card>,
+    pub(super) bundles: Vec<Bundle>,
+    /// The message labels of the previous frame. Replace it with that of the previous picture during playback.
+    pub label_history: LabelHistory,
     /// The routes of messages, which avoid the nodes' labels and logs.
     pub routes: Routes,
     nodes: Vec<(NodeShape, Vec<Shape>)>,
@@ -109,7 +112,8 @@ impl ClusterPicture {
         let failures = failure::draw(view, &layout, &boxes, &mut occupancy);
         let routes = Routes::new(boxes);
         Self {
-            cards: card::draw_messages(view, &layout, &routes, details),
+            bundles: bundle::in_flight(view),
+            label_history: LabelHistory::default(),
             routes,
             nodes: shapes.into_iter().zip(labels.into_iter().map(|label| label.shapes)).collect(),
             quorum_checks: layout.sides.iter().map(|side| sides::check_quorum(view, &side.nodes, weakened)).collect(),

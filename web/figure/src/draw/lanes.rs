@@ -115,7 +115,7 @@ fn add_message_names(flights: &[Flight], layout: &LanesLayout, shapes: &mut Vec<
     let tags = VoteTags::from_messages(flights.iter().map(|flight| &flight.display));
     let mut occupied: Vec<Bounds> = shapes.chunks(1).filter_map(bounding_box).collect();
     let mut last_named = None;
-    for flight in flights.iter().filter(|flight| !flight.display.letter.is_empty()) {
+    for flight in flights.iter().filter(|flight| !flight.display.kind.is_routine()) {
         let Some(line) = layout.visible_line(flight) else { continue };
         let display = &flight.display;
         let broadcast = Some((flight.from, flight.departed, &display.name, &display.vote_tag));
@@ -130,7 +130,7 @@ fn add_message_names(flights: &[Flight], layout: &LanesLayout, shapes: &mut Vec<
             Some((tag, _)) => format!("{name} {tag}"),
             None => String::from(name),
         };
-        let (pill, (width, height)) = card::draw_pill(&name, display, display.term.map_or(SOFT, colour), SMALL);
+        let (pill, (width, height)) = card::draw_pill(&name, "", display, display.term.map_or(SOFT, colour), SMALL);
 
         let bounds_at =
             |share| Bounds::new(line.from.towards(line.to, share).moved(-width / 2.0, -height / 2.0), width, height);
@@ -276,7 +276,7 @@ fn draw_arrow(
     is_selected: bool,
 ) -> Shape {
     let (colour, width) = if is_selected { (ACCENT, 3.0) } else { (colour, 1.2) };
-    let opacity = if flight.display.letter.is_empty() && !is_selected { 0.45 } else { 1.0 };
+    let opacity = if flight.display.kind.is_routine() && !is_selected { 0.45 } else { 1.0 };
     let paint = stroke(colour, width).opacity(opacity);
     let mut shapes = vec![Shape::line(from, to, if is_lost { paint.dashed(3.0, 4.0) } else { paint }).class("line")];
     if is_lost {

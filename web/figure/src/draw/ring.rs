@@ -5,8 +5,8 @@ use quorumscope_lab::presentation::view_model;
 use quorumscope_lab::view::View;
 
 use super::cluster::{ClusterPicture, Details, Highlights};
-use super::traffic::TrafficFrame;
-use super::{FrameData, FrameOptions, message, wording};
+use super::traffic::{LabelHistory, TrafficFrame};
+use super::{FrameData, FrameOptions};
 use crate::scene::geometry::Point;
 use crate::scene::layout::{Anchor, Layout, Participants, Size, Space};
 use crate::scene::ring::hue_in;
@@ -30,6 +30,8 @@ pub(crate) struct RingInputs {
     /// The partition sides after the next link change, and the progress of the transition to them from 0 to 1. The
     /// transition ends at the time of the change.
     pub next_partition: Option<(Vec<Vec<NodeId>>, f64)>,
+    /// The message labels of the previous frame, if this one continues a playback.
+    pub label_history: LabelHistory,
 }
 
 fn cluster_space(size: Size) -> Space {
@@ -52,7 +54,8 @@ pub(super) fn draw(frame: &FrameData<'_>, size: Size, options: &FrameOptions) ->
         layout = next_layout.interpolated_from(&layout, *share);
     }
 
-    let cluster = ClusterPicture::new(view, layout, details, frame.ring_inputs.weakened);
+    let mut cluster = ClusterPicture::new(view, layout, details, frame.ring_inputs.weakened);
+    cluster.label_history = frame.ring_inputs.label_history.clone();
     let selection = options.selected.map(Selection::Node);
     let traffic = TrafficFrame {
         time: frame.time,
@@ -75,16 +78,13 @@ pub(super) fn draw(frame: &FrameData<'_>, size: Size, options: &FrameOptions) ->
     shapes
 }
 
-/// Draws as many of the latest terms and of the message symbols in the picture as fit.
+/// Draws as many of the latest terms as fit.
 fn draw_legend(view: &View, cluster: &ClusterPicture, size: Size) -> Vec<Shape> {
     let mut items: Vec<(Shape, String)> = Vec::new();
     let max_terms = if cluster.details.terms { (size.width / 200.0) as usize } else { 0 };
     for term in table::legend_terms(view, max_terms) {
         let swatch = Shape::rect(Point::new(2.0, -8.5), (9.0, 9.0), 3.0, fill(TERMS[hue_in(view, term) as usize]));
         items.push((swatch, view_model::term_label(view.protocol_name(), view.epoch_of(term), term)));
-    }
-    for kind in cluster.message_symbols() {
-        items.push((message::sample(kind, Point::new(6.0, -4.0), 0.58), wording::kind(view, kind).into()));
     }
 
     let text_font = font(MUTED, 11.0).anchor(Anchor::Start);

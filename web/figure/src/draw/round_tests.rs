@@ -155,15 +155,6 @@ fn duelling_proposers_show_promises_and_rejections() {
     for (ms, expected) in [(115, [true, false]), (134, [true, true]), (139, [false, true])] {
         assert_eq!(["Promise ", ">✕ Rejected<"].map(|name| frame(ms).contains(name)), expected, "at {ms} ms");
     }
-    // Without space for the names, the legend explains the symbols.
-    for (ms, legend) in [(115, "promise"), (134, "+ promise, − rejection"), (139, "rejection")] {
-        let view = figure.view(Time(ms * 1_000));
-        let mut kinds = view
-            .messages
-            .values()
-            .map(|message| quorumscope_lab::presentation::view_model::message_display(&message.content).kind);
-        assert!(kinds.any(|kind| super::wording::kind(view, kind) == legend), "{legend} at {ms} ms");
-    }
 }
 
 #[test]

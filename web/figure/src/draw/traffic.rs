@@ -1,24 +1,33 @@
 //! Draws the parts of the cluster that change every frame: timers, messages and the markers of dropped messages.
 
-use quorumscope_core::internal::small_sort;
 use quorumscope_core::record::{DropReason, Endpoint};
 use quorumscope_lab::presentation::view_model::MessageKind;
-use quorumscope_lab::view::{MessageView, View};
+use quorumscope_lab::view::View;
 
+use super::card::{Card, CardPainter};
 use super::cluster::ClusterPicture;
+pub use super::label_plan::LabelHistory;
+use super::label_plan::{LabelPlan, MovingBundle};
 use super::node;
+use crate::scene::bundle::Bundle;
 use crate::scene::geometry::{Lane, Point};
 use crate::scene::glyph;
-use crate::scene::layout::Anchor;
+use crate::scene::layout::{Anchor, MAX_RING_NODES};
 use crate::scene::motion::{self, Loss, Micros, Pace};
 use crate::scene::occupancy::Occupancy;
-use crate::scene::route::displace;
 use crate::shape::colour::{ACCENT, BAD, FOREGROUND};
 use crate::shape::{Bounds, Colour, Layer, Motion, Paint, Selection, Shape, bounding_box, fill, font, stroke};
 
-/// The most labels that are moved apart in one frame. More would find no space.
-const MAX_DISPLACED: usize = 32;
-/// The most messages that are drawn beside another one. More would seem to be on a different link.
+/// The opacity of the arrow along a link. Arrows are fainter if there are many.
+const SELECTED_ARROW_OPACITY: f64 = 0.9;
+const ARROW_OPACITY: f64 = 0.6;
+const ALL_TO_ALL_ARROW_OPACITY: f64 = 0.4;
+const CROWDED_ARROW_OPACITY: f64 = 0.2;
+
+/// With more nodes, the arrows of an all-to-all phase crowd the ring.
+const MAX_NODES_ALL_TO_ALL: usize = 4;
+
+/// The most dots that are drawn beside another one. More would seem to be on a different link.
 const MAX_COMPANIONS: usize = 2;
 
 /// The per-frame inputs for drawing messages.
@@ -53,94 +62,100 @@ impl ClusterPicture {
         shapes
     }
 
-    /// Draws the messages in flight, each on an arrow from its sender to its receiver. `view` must be the view that the
-    /// picture was made from. The messages keep clear of the shapes in `overlay`.
+    /// Draws the bundles in flight, each on an arrow from its sender to its receiver. `view` must be the view that the
+    /// picture was made from. The labels keep clear of the shapes in `overlay`.
     #[must_use]
     pub fn messages(&self, view: &View, frame: TrafficFrame<'_>, overlay: &[Shape]) -> Vec<Shape> {
-        // From back to front: neither an arrow nor a symbol may cover a name or a value.
-        let mut arrows = Vec::new();
-        let mut symbols = Vec::new();
-        let mut cards = Vec::new();
+        let painter = CardPainter { view, layout: &self.layout, details: self.details };
+        let mut bundles = self.moving_bundles(view, frame);
+        self.label_plan(painter, overlay).assign(&mut bundles, frame.time, &self.label_history);
+
+        // From back to front: neither an arrow nor a dot may cover a label.
+        let mut shapes = self.draw_arrows(&bundles, painter);
+        let mut labels = Vec::new();
+        let mut dot_positions: Vec<Point> = Vec::new();
+        for mut moving in bundles {
+            if let Some(label) = moving.label.take() {
+                labels.push(draw_bundle(&moving, label.card, label.position).class("labelled"));
+                continue;
+            }
+            // Dots that travel together go side by side, so that the user can select each.
+            let dot = painter.draw_dot(moving.bundle);
+            let (dot_width, _) = dot.size;
+            let Lane { from, to, .. } = moving.lane;
+            let companion_count = dot_positions.iter().filter(|other| other.distance(moving.position) < 0.5).count();
+            let shift = companion_count.min(MAX_COMPANIONS) as f64 * dot_width / from.distance(to).max(1.0);
+            dot_positions.push(moving.position);
+            let position = moving.position.moved((from.y - to.y) * shift, (to.x - from.x) * shift);
+            shapes.push(draw_bundle(&moving, dot, position));
+        }
+        shapes.extend(labels);
+        shapes
+    }
+
+    /// The positions of the visible bundles in `frame`, without labels.
+    fn moving_bundles(&self, view: &View, frame: TrafficFrame<'_>) -> Vec<MovingBundle<'_>> {
+        let mut bundles = Vec::new();
+        for bundle in &self.bundles {
+            if bundle.is_routine() && !self.details.heartbeats {
+                continue;
+            }
+            let Some(lane) = self.routes.between(&self.layout, bundle.from, bundle.to) else { continue };
+            let selected = match frame.selection {
+                Some(Selection::Message(id, copy)) if bundle.position_of((id, copy)).is_some() => Some((id, copy)),
+                Some(_) | None => None,
+            };
+            let progress = bundle.progress(view, frame.time, frame.pace);
+            let position = motion::position(bundle.from, bundle.to, &lane, progress);
+            let key = bundle.last_to_arrive(view);
+            bundles.push(MovingBundle { bundle, key, selected, lane, progress, position, label: None });
+        }
+        bundles
+    }
+
+    /// The space that the nodes, their labels and `overlay` leave for the labels of messages.
+    fn label_plan<'a>(&self, painter: CardPainter<'a>, overlay: &[Shape]) -> LabelPlan<'a> {
         let discs = self.layout.nodes().map(|(_, position)| (position, self.layout.radius + 1.0)).collect();
         let mut occupancy = Occupancy { discs, boxes: self.occupancy.boxes.clone() };
+        // A label may pass over the rim around a node, but not over the icons on it.
+        occupancy.discs.extend(self.occupancy.discs.iter().filter(|(_, radius)| *radius < self.layout.radius));
         for shape in overlay {
             occupancy.boxes.extend(bounding_box(core::slice::from_ref(shape)));
         }
         let size = self.layout.space.size;
-        let picture =
-            Bounds { from: Point::new(0.0, self.layout.area.from.y), to: Point::new(size.width, size.height) };
+        let (_, reserved_bottom) = self.layout.space.reserved;
+        let picture = Bounds {
+            from: Point::new(0.0, self.layout.area.from.y),
+            to: Point::new(size.width, size.height - reserved_bottom),
+        };
+        LabelPlan { painter, occupancy, picture }
+    }
 
-        let mut displaced_count = 0;
-        let mut unlabelled_positions: Vec<Point> = Vec::new();
-        for card in &self.cards {
-            let Some(message) = view.messages.get(&card.key) else { continue };
-            let (id, copy) = card.key;
-            let selection = Selection::Message(id, copy);
-            let key = format!("{id}/{copy}");
-            let is_selected = frame.selection == Some(selection);
-            let arrow = if is_selected {
-                Some((ACCENT, 0.9))
-            } else {
-                card.arrow_opacity.map(|opacity| (card.colour, opacity))
+    /// Draws one arrow for each link that carries more than routine messages.
+    fn draw_arrows(&self, bundles: &[MovingBundle<'_>], painter: CardPainter<'_>) -> Vec<Shape> {
+        let selected = bundles.iter().filter(|moving| moving.selected.is_some());
+        let notable = bundles.iter().filter(|moving| moving.bundle.held || !moving.bundle.is_routine());
+        let mut drawn_links = Vec::new();
+        let mut arrows = Vec::new();
+        for MovingBundle { bundle, selected, lane, .. } in selected.chain(notable) {
+            let link = (bundle.from, bundle.to);
+            if drawn_links.contains(&link) {
+                continue;
+            }
+            drawn_links.push(link);
+            let (colour, opacity) = match selected {
+                Some(_) => (ACCENT, SELECTED_ARROW_OPACITY),
+                None => (painter.colour(bundle), arrow_opacity(bundle.display.kind, painter.view.nodes.len())),
             };
-            if let Some((colour, opacity)) = arrow {
-                arrows.push(self.draw_arrow(message, &card.lane, colour, opacity).key(format!("way {key}")));
-            }
-
-            let (card_width, _) = card.size;
-            let mut parts = draw_outlines(card.size, message.held, is_selected);
-            let mut position = motion::position(message, &card.lane, frame.time, frame.pace);
-            // Messages that travel together go side by side, so that the user can select each.
-            if self.details.controls && card.label_bounds.is_none() && unlabelled_positions.len() < MAX_DISPLACED {
-                let Lane { from, to, .. } = card.lane;
-                let companion_count =
-                    unlabelled_positions.iter().filter(|other| other.distance(position) < 0.5).count();
-                let shift = companion_count.min(MAX_COMPANIONS) as f64 * card_width / from.distance(to).max(1.0);
-                unlabelled_positions.push(position);
-                position = position.moved((from.y - to.y) * shift, (to.x - from.x) * shift);
-            }
-
-            let mut is_crowded_out = false;
-            if let Some(label) = card.label_bounds
-                && displaced_count < MAX_DISPLACED
-            {
-                displaced_count += 1;
-                let preferred_bounds = label.moved(position.x, position.y);
-                let free_bounds = displace(preferred_bounds, &occupancy, picture);
-                // A label without space becomes a dot, unless it is the only one or the user has chosen its message.
-                is_crowded_out = free_bounds.is_none() && !cards.is_empty() && !is_selected && !message.held;
-                if !is_crowded_out {
-                    let bounds = free_bounds.unwrap_or(preferred_bounds);
-                    occupancy.boxes.push(bounds);
-                    position = bounds.from.moved(-label.from.x, -label.from.y);
-                }
-            }
-
-            if is_crowded_out {
-                parts.push(Shape::circle(Point::default(), self.layout.space.font_size / 2.0, fill(card.colour)));
-            } else {
-                parts.extend_from_slice(&card.shapes);
-            }
-            let shape = Shape::group(parts).class("message").class_if(is_selected, "selected");
-            let shape = shape.class_if(message.held, "held").test("message").key(key).selects(selection);
-            let layer = if card.label_bounds.is_some() && !is_crowded_out { &mut cards } else { &mut symbols };
-            layer.push(shape.with_motion(Motion::At(position)).on_layer(Layer::Background).beneath());
+            arrows.push(self.draw_arrow(bundle, lane, colour, opacity).key(format!("way {} {}", bundle.from, bundle.to)));
         }
-        arrows.extend(symbols);
-        arrows.extend(cards);
         arrows
     }
 
-    /// The kinds of the messages that are drawn as a symbol without their name, in legend order.
-    #[must_use]
-    pub fn message_symbols(&self) -> Vec<MessageKind> {
-        small_sort::distinct(self.cards.iter().filter_map(|card| card.symbol))
-    }
-
-    /// Draws a message's path as an arrow, dashed for client messages.
-    fn draw_arrow(&self, message: &MessageView, lane: &Lane, colour: Colour, opacity: f64) -> Shape {
+    /// Draws a bundle's path as an arrow, dashed for client messages.
+    fn draw_arrow(&self, bundle: &Bundle, lane: &Lane, colour: Colour, opacity: f64) -> Shape {
         let scale = (self.layout.radius / 30.0).clamp(0.9, 1.8);
-        let is_between_nodes = matches!((message.from, message.to), (Endpoint::Node(_), Endpoint::Node(_)));
+        let is_between_nodes = matches!((bundle.from, bundle.to), (Endpoint::Node(_), Endpoint::Node(_)));
         let line = stroke(colour, 1.2 * scale);
         let line = if is_between_nodes { line } else { line.dashed(2.0, 4.0 * scale) };
         // The arrowhead ends outside the receiver's timer.
@@ -178,6 +193,33 @@ impl ClusterPicture {
         }
         shapes
     }
+}
+
+fn arrow_opacity(kind: MessageKind, node_count: usize) -> f64 {
+    let is_all_to_all =
+        matches!(kind, MessageKind::Prepare | MessageKind::Commit | MessageKind::Checkpoint | MessageKind::ViewChange);
+    let max_nodes = if is_all_to_all { MAX_NODES_ALL_TO_ALL } else { MAX_RING_NODES };
+    if node_count > max_nodes {
+        CROWDED_ARROW_OPACITY
+    } else if is_all_to_all {
+        ALL_TO_ALL_ARROW_OPACITY
+    } else {
+        ARROW_OPACITY
+    }
+}
+
+/// Draws `card` at `position`. A click selects the bundle's first message, unless one of them is already selected.
+fn draw_bundle(moving: &MovingBundle<'_>, card: Card, position: Point) -> Shape {
+    let is_held = moving.bundle.held;
+    let is_selected = moving.selected.is_some();
+    let mut parts = draw_outlines(card.size, is_held, is_selected);
+    parts.extend(card.shapes);
+
+    let (key_id, key_copy) = moving.key;
+    let (id, copy) = moving.selected.unwrap_or(moving.bundle.keys[0]);
+    let shape = Shape::group(parts).class("message").class_if(is_selected, "selected").class_if(is_held, "held");
+    let shape = shape.test("message").key(format!("{key_id}/{key_copy}")).selects(Selection::Message(id, copy));
+    shape.with_motion(Motion::At(position)).on_layer(Layer::Background).beneath()
 }
 
 /// Draws the click target around a card of the given size, and a rim if its message is held or selected.

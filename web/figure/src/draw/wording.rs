@@ -5,8 +5,7 @@ use quorumscope_core::types::{LogIndex, NodeId, Term, Time};
 use quorumscope_lab::presentation::lanes::{Flight, FlightEnd};
 use quorumscope_lab::presentation::members::MemberStatus;
 use quorumscope_lab::presentation::snapshots::SnapshotContents;
-use quorumscope_lab::presentation::view_model::{self, Cell, Glyph, MessageKind, ShownValue, Tally, VoteColumn};
-use quorumscope_lab::view::View;
+use quorumscope_lab::presentation::view_model::{Cell, ShownValue, Tally, VoteColumn};
 
 use crate::scene::geometry::FixedDecimal;
 
@@ -53,18 +52,6 @@ pub(super) const QC_LEGEND: &str = "QC: a quorum's votes for the parent";
 pub(super) const PROPOSED: &str = "proposed";
 pub(super) const PREPARED: &str = "prepared";
 pub(super) const LOCKED: &str = "locked";
-
-/// The legend text for a message kind. Paxos rejections and promises share a symbol and differ only in their sign.
-#[must_use]
-pub fn kind(view: &View, kind: MessageKind) -> &'static str {
-    let displays = || view.messages.values().map(|message| view_model::message_display(&message.content));
-    let is_in_flight = |sign| displays().any(|display| display.kind == kind && display.glyph == Some(sign));
-    match kind.label() {
-        "promise" if !is_in_flight(Glyph::Plus) => "rejection",
-        "promise" if is_in_flight(Glyph::Minus) => "+ promise, − rejection",
-        words => words,
-    }
-}
 
 /// Describes a message and whether it arrived.
 #[must_use]

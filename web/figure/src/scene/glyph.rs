@@ -12,12 +12,6 @@ pub const MASK: &str = "M-8-9.5Q-7-5.5-4.5-5Q0-6.5 4.5-5Q7-5.5 8-9.5Q9.5-3 7 .5Q
 pub const MASK_EYES: &str = "M-4.8-.8-1.3 1.2M4.8-.8 1.3 1.2M-2.5 5Q0 3.5 2.5 5";
 /// The marker for a link that is cut in one direction.
 pub const BLADE: &str = "M0-8v16M-7-4.5-1.5 0-7 4.5";
-/// A diamond-shaped message symbol.
-pub const DIAMOND: &str = "M0 -13.5 13.5 0 0 13.5 -13.5 0Z";
-/// A triangular message symbol.
-pub const TRIANGLE: &str = "M0 -13 13.5 10.5 -13.5 10.5Z";
-/// A cube-shaped message symbol.
-pub const BLOCK: &str = "M-9 -13H13V9L9 13H-13V-9ZM-13 -9H9V13M9 -9 13 -13";
 
 /// The length of an arrowhead, in pixels.
 const ARROWHEAD_LENGTH: f64 = 7.0;

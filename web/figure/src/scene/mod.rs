@@ -2,13 +2,15 @@
 //!
 //! These are pure functions of a view, a time and a size, shared by the web app and figures. `geometry` defines curves,
 //! `glyph` defines icons, and `layout` places nodes and clients. `sides` checks each side of a partition for a quorum,
-//! and `occupancy` places labels. `ring` computes the static shapes and `motion` the moving ones.
+//! and `occupancy` places labels. `ring` computes the static shapes and `motion` the moving ones. `bundle` groups
+//! the messages that travel as one.
 //!
 //! `table` lays out the logs, `board` the votes, `lanes` the space-time diagram and `steps` a single round. `ruler`
 //! maps time to pixels.
 
 pub mod arrange;
 pub mod board;
+pub mod bundle;
 pub mod columns;
 pub mod geometry;
 pub mod glyph;

@@ -45,17 +45,17 @@ pub enum Pace {
     Steps,
 }
 
-/// The position of `message` on its `lane` at `time`.
+/// The position of a message with this [`progress`] on the `lane` between `from` and `to`.
 #[must_use]
-pub fn position(message: &MessageView, lane: &Lane, time: Micros, pace: Pace) -> Point {
+pub fn position(from: Endpoint, to: Endpoint, lane: &Lane, progress: f64) -> Point {
     // Lanes from a client in a corner diverge more slowly than lanes from a node, so they need more clearance.
     let clearance_share = |endpoint, clearance: Clearance| {
         let min_share = if matches!(endpoint, Endpoint::Client(_)) { 0.26 } else { clearance.min_share };
         (clearance.pixels / lane.from.distance(lane.to).max(1.0)).clamp(min_share, 0.36)
     };
-    let start_share = clearance_share(message.from, SENDER_CLEARANCE);
-    let end_share = 1.0 - clearance_share(message.to, RECEIVER_CLEARANCE);
-    lane.point_at(start_share + (end_share - start_share) * progress(message, time, pace))
+    let start_share = clearance_share(from, SENDER_CLEARANCE);
+    let end_share = 1.0 - clearance_share(to, RECEIVER_CLEARANCE);
+    lane.point_at(start_share + (end_share - start_share) * progress)
 }
 
 /// The fraction of its flight that `message` has completed at `time`, from 0 to 1.
@@ -231,7 +231,8 @@ mod tests {
         let lane =
             layout.lane(Endpoint::Client(ClientId(1)), Endpoint::Node(NodeId(2))).expect("both ends are in the layout");
         for time in [0.0, 1_000.0, 6_000.0, 11_000.0, 99_000.0].map(Micros) {
-            let position = position(&message(1_000, Some(11_000)), &lane, time, Pace::Smooth);
+            let message = message(1_000, Some(11_000));
+            let position = position(message.from, message.to, &lane, progress(&message, time, Pace::Smooth));
             let mut lane_points = (100..=990).map(|step| lane.point_at(f64::from(step) / 1_000.0));
             assert!(lane_points.any(|at| at.distance(position) < 1.0), "at {time:?}");
         }

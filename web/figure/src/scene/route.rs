@@ -95,18 +95,15 @@ pub fn route(layout: &Layout, labels: &[Bounds], from: Endpoint, to: Endpoint) -
     Some(best)
 }
 
-/// Moves `label` a short way, so that it lies in `picture` and overlaps nothing in `occupancy`. Returns `None` if
-/// there is no space nearby.
+/// Moves `label` so that it lies in `region` and overlaps nothing in `occupancy`. Returns `None` if
+/// there is no space.
 ///
 /// Obstacles push the label away, so it slides along them as its message moves. Only if it is stuck does it jump.
 #[must_use]
-pub fn displace(label: Bounds, occupancy: &Occupancy, picture: Bounds) -> Option<Bounds> {
+pub fn displace(label: Bounds, occupancy: &Occupancy, region: Bounds) -> Option<Bounds> {
     const MAX_PUSH_ROUNDS: usize = 4;
-    /// The gap that a push leaves, and the length of the longest jump, in pixels.
+    /// The gap that a push leaves, in pixels.
     const GAP: f64 = 2.5;
-    const MAX_JUMP: f64 = 90.0;
-    /// The distance from a label's edge to its text, with the gap, in pixels.
-    const PADDING: f64 = 6.0;
 
     let mut bounds = label;
     for _ in 0..MAX_PUSH_ROUNDS {
@@ -126,24 +123,13 @@ pub fn displace(label: Bounds, occupancy: &Occupancy, picture: Bounds) -> Option
                     if shift_x.abs() < shift_y.abs() { bounds.moved(shift_x, 0.0) } else { bounds.moved(0.0, shift_y) };
             }
         }
-        bounds = bounds.moved((picture.from.x - bounds.from.x).max(0.0), (picture.from.y - bounds.from.y).max(0.0));
-        bounds = bounds.moved((picture.to.x - bounds.to.x).min(0.0), (picture.to.y - bounds.to.y).min(0.0));
-        if occupancy.is_free(bounds, picture) {
+        bounds = bounds.moved((region.from.x - bounds.from.x).max(0.0), (region.from.y - bounds.from.y).max(0.0));
+        bounds = bounds.moved((region.to.x - bounds.to.x).min(0.0), (region.to.y - bounds.to.y).min(0.0));
+        if occupancy.is_free(bounds, region) {
             return Some(bounds);
         }
     }
-    // If the whole label fits nowhere, it is enough that its text does.
-    for required_part in [label, label.grown(-PADDING)] {
-        let size = (required_part.to.x - required_part.from.x, required_part.to.y - required_part.from.y);
-        if let Some(free_bounds) = occupancy.find_space_near(required_part.center(), size, picture)
-            && free_bounds.from.distance(required_part.from) <= MAX_JUMP
-        {
-            return Some(
-                label.moved(free_bounds.from.x - required_part.from.x, free_bounds.from.y - required_part.from.y),
-            );
-        }
-    }
-    None
+    occupancy.find_space_near(label.center(), (label.to.x - label.from.x, label.to.y - label.from.y), region)
 }
 
 fn shorter_shift(first: f64, second: f64) -> f64 {

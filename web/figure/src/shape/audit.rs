@@ -55,6 +55,13 @@ impl Bounds {
         Self { from, to: Point::new(self.to.x.max(other.to.x), self.to.y.max(other.to.y)) }
     }
 
+    /// Returns the part that both boxes cover. If they do not overlap, no box fits into the result.
+    #[must_use]
+    pub fn intersection(self, other: Self) -> Self {
+        let from = Point::new(self.from.x.max(other.from.x), self.from.y.max(other.from.y));
+        Self { from, to: Point::new(self.to.x.min(other.to.x), self.to.y.min(other.to.y)) }
+    }
+
     /// The centre of the box.
     #[must_use]
     pub fn center(self) -> Point {
@@ -126,32 +133,14 @@ pub fn bounding_box(shapes: &[Shape]) -> Option<Bounds> {
     visible_shapes(shapes).iter().map(|shape| shape.bounds.grown(shape.radius)).reduce(Bounds::union)
 }
 
-/// Returns the largest share, from 0 to 1, of a text in `label` that `others` overlap. Returns `None` if `label` has no
-/// text of more than one character.
+/// Whether a text or a filled shape in `shapes` overlaps one in `others`. The circles in `shapes` count as squares.
 #[must_use]
-pub fn coverage(label: &[Shape], others: &[Shape]) -> Option<f64> {
-    /// Each text is sampled on a square grid with this many points per side.
-    const GRID_SIZE: u8 = 8;
+pub fn overlap(shapes: &[Shape], others: &[Shape]) -> bool {
     let others = visible_shapes(others);
-    let covered_share = |text: &PlacedShape<'_>| {
-        let Bounds { from, to } = text.bounds;
-        let overlapping: Vec<_> =
-            others.iter().filter(|other| other.bounds.grown(other.radius).overlaps(text.bounds)).collect();
-        let diagonal_point = |step: u8| from.towards(to, (f64::from(step) + 0.5) / f64::from(GRID_SIZE));
-
-        let mut covered_count = 0_u32;
-        for row in 0..GRID_SIZE {
-            for column in 0..GRID_SIZE {
-                let point = Point::new(diagonal_point(column).x, diagonal_point(row).y);
-                if overlapping.iter().any(|other| other.bounds.distance(point) <= other.radius) {
-                    covered_count += 1;
-                }
-            }
-        }
-        f64::from(covered_count) / f64::from(GRID_SIZE * GRID_SIZE)
-    };
-    let is_label = |shape: &&PlacedShape<'_>| shape.text.is_some_and(|text| text.chars().count() > 1);
-    visible_shapes(label).iter().filter(is_label).map(covered_share).reduce(f64::max)
+    visible_shapes(shapes).iter().any(|shape| {
+        let bounds = shape.bounds.grown(shape.radius);
+        others.iter().any(|other| bounds.overlaps(other.bounds) || bounds.distance(other.bounds.from) < other.radius)
+    })
 }
 
 /// The texts and the filled circles and rectangles in `shapes`.
@@ -211,11 +200,12 @@ mod tests {
     use crate::shape::{fill, font};
 
     #[test]
-    fn coverage_is_the_overlapped_share_of_a_text() {
+    fn overlap_finds_plates_and_discs() {
         let label = [Shape::text(Point::default(), "vote", font(FOREGROUND, 12.0))];
         let plate = |left| [Shape::rect(Point::new(left, -50.0), (100.0, 100.0), 0.0, fill(FOREGROUND))];
-        assert_eq!([50.0, 0.0, -50.0].map(|left| coverage(&label, &plate(left))), [Some(0.0), Some(0.5), Some(1.0)]);
-        assert_eq!(coverage(&plate(0.0), &label), None);
+        let disc = |x| [Shape::circle(Point::new(x, 0.0), 30.0, fill(FOREGROUND))];
+        assert_eq!([plate(50.0), plate(0.0)].map(|plate| overlap(&label, &plate)), [false, true]);
+        assert_eq!([disc(50.0), disc(35.0)].map(|disc| overlap(&label, &disc)), [false, true]);
     }
 
     /// A label is reported if it crosses the edge, or overlaps other text, a solid shape or an overlay.

@@ -9,7 +9,7 @@ pub mod colour;
 mod hooks;
 mod paint;
 
-pub use audit::{Bounds, bounding_box, coverage, legibility_faults};
+pub use audit::{Bounds, bounding_box, legibility_faults, overlap};
 pub use colour::Colour;
 pub use hooks::{Interaction, Selection};
 pub use paint::{Font, Paint, fill, font, stroke, tint};
