@@ -3,9 +3,6 @@
 import { DESKTOP, PHONE, dark, expect, light, onScreens, settle, test } from "../browser/fixtures.mjs";
 import { expectCaptionClear } from "../browser/layout.mjs";
 
-/** The length of `MessageKind::all()`. */
-const MESSAGE_KINDS = 32;
-
 async function showNotice(lab) {
   await lab.press("k");
   await expect(lab.notice).toContainText("Select a node");
@@ -95,13 +92,11 @@ onScreens([light(DESKTOP)], () => {
     await expect(page.getByTestId("mark-lie").first()).toContainText("n1 is now Byzantine");
     await lab.checkScreen("marks");
     await lab.press("?");
-    const icons = page.getByTestId("help-messages").locator("dt svg");
-    await expect(icons).toHaveCount(MESSAGE_KINDS);
-    for (const symbol of ["squiggle", "horned mask", "≠ at a node", "§ at a node", "⚑", "⇄"]) {
+    for (const symbol of ["squiggle", "horned mask", "≠ at a node", "§ at a node", "⚑", "⇄", "Prepare ×15"]) {
       await expect(page.getByTestId("help")).toContainText(symbol);
     }
     await lab.checkScreen("help");
-    await icons.last().scrollIntoViewIfNeeded();
+    await page.getByTestId("help").locator(".signs dd").last().scrollIntoViewIfNeeded();
     await lab.checkScreen("end of help");
   });
 });

@@ -123,7 +123,7 @@ onScreens([{ ...dark(PHONE), viewport: { width: 853, height: 480 } }], () => {
   });
 });
 
-/** Checks the picture's minimum size in its own pixels. `web/src/scene/geometry_tests.rs` assumes these sizes. */
+/** Checks the picture's minimum size in its own pixels. The tests in `web/src/scene` assume these sizes. */
 async function expectPictureSize(page, width, height) {
   const picture = page.locator(".picture");
   await expect.poll(() => picture.evaluate(({ clientWidth }) => clientWidth)).toBeGreaterThanOrEqual(width);
@@ -150,6 +150,24 @@ onScreens([reducedMotion(DESKTOP)], () => {
     await expect(page.locator(".app.lecture")).toBeVisible();
     await expectPictureSize(page, 800, 280);
   });
+});
+
+test("a laptop has the logs beside the ring, and small windows keep them at the nodes", async ({ lab, page }) => {
+  await page.setViewportSize({ width: 1366, height: 650 });
+  await lab.openAt("leader-lost", 0.8);
+  await expectPictureSize(page, 764, 460);
+  const picture = await page.locator(".picture").boundingBox();
+  const logs = await page.getByTestId("log").boundingBox();
+  expect(logs.x).toBeGreaterThanOrEqual(picture.x + picture.width);
+
+  await resize(page, 390, 664);
+  await expectPictureSize(page, 390, 380);
+  await expect(page.locator(".log-tail")).toHaveCount(5);
+
+  await lab.visit("");
+  await expectPictureSize(page, 390, 340);
+  await resize(page, 1366, 650);
+  await expectPictureSize(page, 969, 440);
 });
 
 onScreens([{ ...reducedMotion(PHONE), viewport: { width: 390, height: 664 } }], () => {
