@@ -188,18 +188,22 @@ fn start(task: Task) -> Result<ExitCode> {
         Task::DocsInto { out } => site::build_with_binary(&out)?,
         Task::Install(install) => install.run()?,
         Task::Dist => dist::build()?,
-        Task::EmbedMatrix { names } => package::matrix(&names)?,
-        Task::BenchEvents { seeds, rounds, against: Some(commit) } => events::against(&commit, seeds, rounds)?,
+        Task::EmbedMatrix { names } => package::test_embed_matrix(&names)?,
+        Task::BenchEvents { seeds, rounds, against: Some(commit) } => {
+            events::compare_with_commit(&commit, seeds, rounds)?
+        }
         Task::BenchEvents { seeds, rounds, against: None } => events::run(seeds, rounds)?,
-        Task::BenchLoad { against, rounds } => load::against(&against, rounds)?,
-        Task::BenchRecording { arguments } => native::script("node/recording.mjs", &arguments, native::release_binary)?,
-        Task::BenchPeers { arguments } => peers::native(&arguments)?,
-        Task::BenchPeersWasm { rounds } => peers::wasm(rounds)?,
-        Task::BenchNode { arguments } => native::bench("bench-node", &arguments)?,
-        Task::BenchFederation { arguments } => native::bench("bench-federation", &arguments)?,
-        Task::BenchLogs { arguments } => native::script("logs/speed.mjs", &arguments, native::release_binary)?,
-        Task::EtcdCauses { arguments } => native::script("logs/causes.mjs", &arguments, native::sweep_binary)?,
-        Task::Chaos { arguments } => native::chaos(&arguments)?,
+        Task::BenchLoad { against, rounds } => load::compare_with_commit(&against, rounds)?,
+        Task::BenchRecording { arguments } => {
+            native::run_script("node/recording.mjs", &arguments, native::release_binary)?
+        }
+        Task::BenchPeers { arguments } => peers::bench_native(&arguments)?,
+        Task::BenchPeersWasm { rounds } => peers::bench_wasm(rounds)?,
+        Task::BenchNode { arguments } => native::run_bench("bench-node", &arguments)?,
+        Task::BenchFederation { arguments } => native::run_bench("bench-federation", &arguments)?,
+        Task::BenchLogs { arguments } => native::run_script("logs/speed.mjs", &arguments, native::release_binary)?,
+        Task::EtcdCauses { arguments } => native::run_script("logs/causes.mjs", &arguments, native::sweep_binary)?,
+        Task::Chaos { arguments } => native::run_chaos(&arguments)?,
         Task::Faults(faults) => faults.run()?,
         #[cfg(feature = "run")]
         Task::Run { serve } => return run::serve(&serve),

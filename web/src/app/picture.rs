@@ -221,7 +221,8 @@ impl App {
             return self.stage_width * TABLE_BESIDE_SHARE;
         }
 
-        let is_enlarged = (preferences.lecture && preferences.fits_two_views) || !self.model.shown_views().has_picture();
+        let is_enlarged =
+            (preferences.lecture && preferences.fits_two_views) || !self.model.shown_views().has_picture();
         if !is_enlarged {
             self.stage_width.min(MAX_TABLE_WIDTH)
         } else if is_phone {
