@@ -5,7 +5,7 @@ use quorumscope_core::record::{Detail, Role};
 use quorumscope_core::rules::Rule;
 
 use super::describe::{ADOPT, CHOSEN, SNAPSHOT};
-use super::{board, messages, picture};
+use super::{board, picture};
 use crate::presentation::describe::Rationale;
 use crate::presentation::present::{Presentation, Sections};
 use crate::view::NodeView;
