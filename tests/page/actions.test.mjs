@@ -127,6 +127,26 @@ test("the keyboard drops a message, cuts a link and partitions", async ({ lab, p
   await expect(page.getByTestId("quorum").filter({ hasText: "2 of 5" })).toBeVisible();
 });
 
+test("the keyboard steps through a bundle and drops one of its messages", async ({ lab, page }) => {
+  const selected = page.locator(".message.selected");
+  await lab.open();
+  await lab.stepUntil(page.getByTestId("message").nth(3));
+  await pick(lab, ".message");
+  await lab.edit(() => lab.click("menu-duplicate"));
+  await expect(selected).toContainText("(1 of 2)");
+  await lab.press("a");
+  await expect(page.getByTestId("menu-next-message")).toBeFocused();
+  await lab.press("Enter");
+  await expect(selected).toContainText("(2 of 2)");
+  await expect(page.getByTestId("menu-next-message")).toBeFocused();
+  // Commands apply to the copy that arrives first.
+  if (!(await page.getByTestId("menu-drop").count())) await lab.press("Enter");
+  await lab.tabTo("menu-drop");
+  await lab.edit(() => lab.press("Enter"));
+  await expect(page.locator(".cluster .loss")).toHaveCount(1);
+  await expect(page.getByTestId("message")).toHaveCount(4);
+});
+
 test("the lanes have the same menu", async ({ lab, page }) => {
   await lab.open();
   await lab.showView("lanes");

@@ -3,7 +3,7 @@
 import { readdirSync } from "node:fs";
 import { join } from "node:path";
 import { DESKTOP, PHONE, ROOT, dark, expect, onScreens, reducedMotion, test } from "../browser/fixtures.mjs";
-import { expectClusterVisible, resize } from "../browser/layout.mjs";
+import { expectClusterVisible, resize, untilLaidOut } from "../browser/layout.mjs";
 
 /** A laptop at 150 %, at 125 % and without zoom, a common laptop, two monitors, and a phone in landscape. */
 const WINDOWS = [
@@ -155,19 +155,32 @@ onScreens([reducedMotion(DESKTOP)], () => {
 test("a laptop has the logs beside the ring, and small windows keep them at the nodes", async ({ lab, page }) => {
   await page.setViewportSize({ width: 1366, height: 650 });
   await lab.openAt("leader-lost", 0.8);
-  await expectPictureSize(page, 764, 460);
+  await expectPictureSize(page, 764, 400);
   const picture = await page.locator(".picture").boundingBox();
   const logs = await page.getByTestId("log").boundingBox();
   expect(logs.x).toBeGreaterThanOrEqual(picture.x + picture.width);
 
   await resize(page, 390, 664);
-  await expectPictureSize(page, 390, 380);
+  await expectPictureSize(page, 390, 320);
   await expect(page.locator(".log-tail")).toHaveCount(5);
 
   await lab.visit("");
   await expectPictureSize(page, 390, 340);
   await resize(page, 1366, 650);
-  await expectPictureSize(page, 969, 440);
+  await expectPictureSize(page, 969, 410);
+});
+
+test("a comparison in lecture mode shows all nodes with their logs", async ({ lab, page }) => {
+  await page.setViewportSize({ width: 1280, height: 720 });
+  await lab.openAt("log-replication", 0.5);
+  await lab.openTool("compare");
+  await lab.click("compare-pbft");
+  await expect(page.getByTestId("side")).toHaveCount(2);
+  await lab.openTool("lecture");
+  await untilLaidOut(page);
+  await expect(page.locator(".lecture .side .log-tail")).toHaveCount(10);
+  await expect(page.locator(".ring.scrolls")).toHaveCount(0);
+  await expect(page.getByTestId("figures").locator("tbody")).not.toBeInViewport();
 });
 
 onScreens([{ ...reducedMotion(PHONE), viewport: { width: 390, height: 664 } }], () => {

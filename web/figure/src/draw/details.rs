@@ -114,7 +114,9 @@ impl Details {
         } else {
             None
         };
-        Participants { groups: ring::groups(view), clients, label_lines, banner }
+        // A log takes little more than one of its two lines.
+        let spare_lines = usize::from(self.entries);
+        Participants { groups: ring::groups(view), clients, label_lines, spare_lines, banner }
     }
 
     fn shows_violation(self, view: &View) -> bool {

@@ -224,7 +224,9 @@ fn permitted_forms(
         }
     }
     let needs_name = !is_broadcast_named && repeat_count < MAX_REPEATS;
-    match (needs_name, moving.bundle.carries_data()) {
+    // Each receiver's entries matter, but a client that asks all nodes sends each the same request.
+    let shows_data = moving.bundle.carries_data() && moving.bundle.display.kind != MessageKind::ClientRequest;
+    match (needs_name, shows_data) {
         (true, true) => &[CardForm::Named, CardForm::DataOnly],
         (true, false) => &[CardForm::Named],
         (false, true) => &[CardForm::DataOnly],

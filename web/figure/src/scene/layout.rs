@@ -77,6 +77,8 @@ pub struct Participants {
     pub clients: Vec<ClientId>,
     /// The number of lines in a node's label.
     pub label_lines: usize,
+    /// How many of those lines are only a margin, which a picture gives up before it scrolls.
+    pub spare_lines: usize,
     /// The report above the nodes.
     pub banner: Option<Banner>,
 }
@@ -155,8 +157,13 @@ impl Layout {
     pub fn scrollable(mut space: Space, participants: &Participants) -> Self {
         const HEIGHT_STEP: f64 = 24.0;
         const MAX_HEIGHT: f64 = 1_600.0;
+        let label_lines = participants.label_lines - participants.spare_lines;
+        let without_margin = Participants { label_lines, ..participants.clone() };
         loop {
-            let layout = Self::new(space, participants);
+            let mut layout = Self::new(space, participants);
+            if layout.radius < MIN_RADIUS && participants.spare_lines > 0 {
+                layout = Self::new(space, &without_margin);
+            }
             if layout.radius >= MIN_RADIUS || layout.nodes.len() > MAX_RING_NODES || space.size.height > MAX_HEIGHT {
                 return layout;
             }
@@ -379,7 +386,7 @@ pub(super) mod tests {
         let groups = vec![(1..=count).map(NodeId).collect()];
         Layout::new(
             size.into(),
-            &Participants { groups, clients: vec![ClientId(1), ClientId(2)], label_lines: 1, banner: None },
+            &Participants { groups, clients: vec![ClientId(1), ClientId(2)], label_lines: 1, ..Participants::default() },
         )
     }
 
