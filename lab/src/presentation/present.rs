@@ -12,9 +12,7 @@ use quorumscope_core::types::{LogIndex, NodeId, Term};
 use super::describe::{Description, Rationale};
 use super::explanation::committed::{self, CommitSupport};
 use super::explanation::{LeaderRounds, Lookup, Records, role};
-use super::view_model::{
-    Board, MessageContext, MessageDisplay, MessageLabel, NodeSet, ThreatDisplay, VoteTag,
-};
+use super::view_model::{Board, MessageContext, MessageDisplay, MessageLabel, NodeSet, ThreatDisplay, VoteTag};
 use crate::protocols;
 use crate::protocols::ProtocolName;
 use crate::view::{NodeView, View};

@@ -188,7 +188,11 @@ impl App {
             let height = if is_only_view {
                 Some(available_height)
             } else if self.has_table_beside() {
-                Some((self.stage_height - STAGE_MARGIN).min(logs::height_with_pitch(&view, width, TABLE_BESIDE_ROW_PITCH)))
+                Some((self.stage_height - STAGE_MARGIN).min(logs::height_with_pitch(
+                    &view,
+                    width,
+                    TABLE_BESIDE_ROW_PITCH,
+                )))
             } else {
                 None
             };

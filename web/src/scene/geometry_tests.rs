@@ -95,8 +95,7 @@ fn cluster_flaws(view: &View, time: Time, space: Space, details: Details) -> Vec
     let time = Micros::from(time);
     let mut shapes = cluster.background(view, None);
     let messages = message_shapes(&cluster, view, time);
-    let mut from_first_label =
-        messages.iter().skip_while(|message| !is_label(message));
+    let mut from_first_label = messages.iter().skip_while(|message| !is_label(message));
     let dots_are_behind = !from_first_label.any(is_dot);
     shapes.extend(messages);
     shapes.extend(cluster.nodes(&Highlights::default()));

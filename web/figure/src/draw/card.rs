@@ -83,7 +83,8 @@ impl CardPainter<'_> {
             let offset = font_size * STACK_OFFSET;
             shapes.push(Shape::circle(Point::new(offset, offset), radius, hollow));
         }
-        shapes.push(Shape::circle(Point::default(), radius, if is_hollow { hollow } else { fill(colour) }).class("dot"));
+        shapes
+            .push(Shape::circle(Point::default(), radius, if is_hollow { hollow } else { fill(colour) }).class("dot"));
         let side = font_size * DOT_TARGET_SIZE;
         Card::new(shapes, (side, side))
     }

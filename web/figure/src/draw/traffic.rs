@@ -147,7 +147,8 @@ impl ClusterPicture {
                 Some(_) => (ACCENT, SELECTED_ARROW_OPACITY),
                 None => (painter.colour(bundle), arrow_opacity(bundle.display.kind, painter.view.nodes.len())),
             };
-            arrows.push(self.draw_arrow(bundle, lane, colour, opacity).key(format!("way {} {}", bundle.from, bundle.to)));
+            arrows
+                .push(self.draw_arrow(bundle, lane, colour, opacity).key(format!("way {} {}", bundle.from, bundle.to)));
         }
         arrows
     }

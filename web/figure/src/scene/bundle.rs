@@ -102,7 +102,10 @@ impl Bundle {
     /// Whether both bundles are copies of what one sender tells several receivers.
     #[must_use]
     pub fn is_same_broadcast(&self, other: &Self) -> bool {
-        self.from == other.from && self.held == other.held && !self.display.kind.is_response() && self.has_same_name(other)
+        self.from == other.from
+            && self.held == other.held
+            && !self.display.kind.is_response()
+            && self.has_same_name(other)
     }
 
     /// The progress of the foremost message at `time`, from 0 to 1. The bundle is drawn there, so it reaches the

@@ -386,7 +386,12 @@ pub(super) mod tests {
         let groups = vec![(1..=count).map(NodeId).collect()];
         Layout::new(
             size.into(),
-            &Participants { groups, clients: vec![ClientId(1), ClientId(2)], label_lines: 1, ..Participants::default() },
+            &Participants {
+                groups,
+                clients: vec![ClientId(1), ClientId(2)],
+                label_lines: 1,
+                ..Participants::default()
+            },
         )
     }
 
