@@ -153,7 +153,7 @@ fn duelling_proposers_show_promises_and_rejections() {
     let mut frame = |ms: u64| figure.frame(Time(ms * 1_000), &FrameOptions { width: 900.0, ..FrameOptions::default() });
     assert!(!frame(95).contains("learned"));
     for (ms, expected) in [(115, [true, false]), (134, [true, true]), (139, [false, true])] {
-        assert_eq!(["Promise ", ">✕ Rejected<"].map(|name| frame(ms).contains(name)), expected, "at {ms} ms");
+        assert_eq!(["Promise ", ">✕ Rejected"].map(|name| frame(ms).contains(name)), expected, "at {ms} ms");
     }
 }
 
