@@ -13,6 +13,7 @@ use crate::model::{Action, Player, Run};
 use crate::parts::part::memoized;
 use crate::parts::stage::Stage;
 use crate::parts::{board, lanes, menu, table};
+use crate::scene::layout::{Layout, Space};
 use crate::scene::sides::is_weakened;
 
 /// The minimum scale of the board in a side-by-side comparison.
@@ -54,9 +55,7 @@ impl App {
         let view = &model.run().cursor.view;
         let has_notes = view.nodes.values().any(|node| !view.notes(node).is_empty());
         let has_log_table = model.shown_views() == Views::Both && view_model::board_name(view).is_none();
-        // A narrow window with a panel leaves the picture too little space for more than its nodes.
-        let is_cramped = self.viewport().is_narrow() && has_panel;
-        let fits_logs = model.shows_counterexample() || !(has_notes || is_cramped);
+        let fits_logs = model.shows_counterexample() || !has_notes;
 
         Details {
             legend: has_spare_space && !model.shows_counterexample(),
@@ -101,6 +100,18 @@ impl App {
         core::ptr::eq(run, player.run()).then_some(player)
     }
 
+    /// Whether the logs stay next to the nodes. The Laboratory would rather omit them than scroll, unless they are the
+    /// subject of a counterexample or of a class.
+    fn has_space_for_logs(&self, run: &Run, space: Space, details: Details) -> bool {
+        let model = &self.model;
+        if !model.is_laboratory() || model.shows_counterexample() || model.is_projector() {
+            return true;
+        }
+        // The search for a stale read is too slow for every frame.
+        let participants = Details { stale_reads: false, ..details }.participants(&run.cursor.view);
+        Layout::without_scrolling(space, &participants).is_some()
+    }
+
     fn render_cluster(&self, run: &Run, on_action: &Callback<Action>) -> Html {
         let Run { cursor, scenario, .. } = run;
         let details = self.cluster_details();
@@ -110,9 +121,11 @@ impl App {
         if is_crowded_projector || is_projected_pair {
             space.font_size = CROWDED_FONT_SIZE;
         }
+        let details = Details { entries: details.entries && self.has_space_for_logs(run, space, details), ..details };
         let details = Details { stale_reads: !run.is_live() && scenario.parsed().is_some(), ..details };
         // A challenge has the layout of a lesson, but its nodes can be selected.
         let details = Details { controls: details.controls || self.model.game().is_some(), ..details };
+        let details = Details { exposes_dots: details.controls && !self.model.player().playback.playing, ..details };
         let inspecting_player = self.inspecting_player(run);
         let menu = if inspecting_player.is_some() { self.model.menu(!self.model.shows_selection()) } else { None };
         let tool = inspecting_player.map(|player| player.tool.clone()).unwrap_or_default();

@@ -85,7 +85,7 @@ impl CardPainter<'_> {
         }
         shapes
             .push(Shape::circle(Point::default(), radius, if is_hollow { hollow } else { fill(colour) }).class("dot"));
-        let side = font_size * DOT_TARGET_SIZE;
+        let side = self.dot_target_size();
         Card::new(shapes, (side, side))
     }
 
@@ -144,6 +144,11 @@ impl CardPainter<'_> {
             shapes.push(Shape::text(baseline, name, name_font).class("message-name"));
         }
         Card::new(shapes, size)
+    }
+
+    /// The side of the square in which a click selects a dot, in pixels.
+    pub fn dot_target_size(self) -> f64 {
+        self.font_size() * DOT_TARGET_SIZE
     }
 
     fn font_size(self) -> f64 {

@@ -43,6 +43,8 @@ pub struct Details {
     pub actions: bool,
     /// Click targets and tab stops.
     pub controls: bool,
+    /// Whether the dots of messages move out from under labels, so that a click reaches each. In playback they would jump.
+    pub exposes_dots: bool,
     /// The tools above the picture, if it has `controls`.
     pub tools: bool,
 }
@@ -65,6 +67,7 @@ impl Default for Details {
             legend: true,
             actions: true,
             controls: true,
+            exposes_dots: false,
             tools: true,
         }
     }
@@ -114,9 +117,7 @@ impl Details {
         } else {
             None
         };
-        // A log takes little more than one of its two lines.
-        let spare_lines = usize::from(self.entries);
-        Participants { groups: ring::groups(view), clients, label_lines, spare_lines, banner }
+        Participants { groups: ring::groups(view), clients, label_lines, has_logs: self.entries, banner }
     }
 
     fn shows_violation(self, view: &View) -> bool {

@@ -16,7 +16,7 @@ use crate::scene::geometry::{Lane, Point};
 use crate::scene::motion::Micros;
 use crate::scene::occupancy::Occupancy;
 use crate::scene::route::displace;
-use crate::shape::Bounds;
+use crate::shape::{Bounds, Shape, bounding_box};
 
 /// The most message labels in a frame.
 const MAX_LABELS: usize = 8;
@@ -104,7 +104,7 @@ pub(super) struct LabelPlan<'a> {
 
 impl LabelPlan<'_> {
     /// Sets the labels of `bundles` in the frame at `time`, and records them in `history`.
-    pub fn assign(mut self, bundles: &mut [MovingBundle<'_>], time: Micros, history: &LabelHistory) {
+    pub fn assign(&mut self, bundles: &mut [MovingBundle<'_>], time: Micros, history: &LabelHistory) {
         let mut past_frame = history.0.borrow_mut();
         if time < past_frame.time {
             past_frame.bundles.clear();
@@ -136,12 +136,34 @@ impl LabelPlan<'_> {
         }
     }
 
+    /// Moves each of `dots` that lies under one of `labels` to a free space nearby.
+    pub fn expose_dots(&mut self, dots: &mut [MovingBundle<'_>], labels: &[Shape]) {
+        let side = self.painter.dot_target_size();
+        let target_of = |dot: &MovingBundle<'_>| Bounds::new(dot.position, 0.0, 0.0).grown(side / 2.0);
+        let label_boxes: Vec<Bounds> = labels.chunks(1).filter_map(bounding_box).collect();
+        let is_covered = |dot: &MovingBundle<'_>| label_boxes.iter().any(|label| label.overlaps(target_of(dot)));
+        for dot in dots.iter().filter(|dot| !is_covered(dot)) {
+            self.occupancy.boxes.push(target_of(dot));
+        }
+        for dot in dots.iter_mut().filter(|dot| is_covered(dot)) {
+            let surroundings = self.surroundings(target_of(dot));
+            if let Some(target) = self.occupancy.find_space_near(dot.position, (side, side), surroundings) {
+                self.occupancy.boxes.push(target);
+                dot.position = target.center();
+            }
+        }
+    }
+
+    /// The region within which a shape with these `bounds` may move.
+    fn surroundings(&self, bounds: Bounds) -> Bounds {
+        bounds.grown(self.painter.layout.space.font_size * MAX_DISPLACEMENT).intersection(self.picture)
+    }
+
     /// Finds and reserves a space for a label near its bundle.
     fn place(&mut self, moving: &MovingBundle<'_>, form: CardForm, past: Option<PastBundle>) -> Option<PlacedLabel> {
         let card = self.painter.draw_label(moving.bundle, moving.selected, form, &moving.lane);
         let bounds_at = |position: Point| card.bounds.moved(position.x, position.y);
-        let reach = self.painter.layout.space.font_size * MAX_DISPLACEMENT;
-        let surroundings = bounds_at(moving.position).grown(reach).intersection(self.picture);
+        let surroundings = self.surroundings(bounds_at(moving.position));
 
         let mut bounds = displace(bounds_at(preferred_position(moving.position, past)), &self.occupancy, surroundings);
         if bounds.is_none() && moving.selected.is_some() {

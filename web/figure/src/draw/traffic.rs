@@ -68,26 +68,26 @@ impl ClusterPicture {
     pub fn messages(&self, view: &View, frame: TrafficFrame<'_>, overlay: &[Shape]) -> Vec<Shape> {
         let painter = CardPainter { view, layout: &self.layout, details: self.details };
         let mut bundles = self.moving_bundles(view, frame);
-        self.label_plan(painter, overlay).assign(&mut bundles, frame.time, &self.label_history);
+        let mut plan = self.label_plan(painter, overlay);
+        plan.assign(&mut bundles, frame.time, &self.label_history);
 
-        // From back to front: neither an arrow nor a dot may cover a label.
         let mut shapes = self.draw_arrows(&bundles, painter);
         let mut labels = Vec::new();
-        let mut dot_positions: Vec<Point> = Vec::new();
+        let mut dots = Vec::new();
         for mut moving in bundles {
-            if let Some(label) = moving.label.take() {
-                labels.push(draw_bundle(&moving, label.card, label.position).class("labelled"));
-                continue;
+            match moving.label.take() {
+                Some(label) => labels.push(draw_bundle(&moving, label.card, label.position).class("labelled")),
+                None => dots.push(moving),
             }
-            // Dots that travel together go side by side, so that the user can select each.
-            let dot = painter.draw_dot(moving.bundle);
-            let (dot_width, _) = dot.size;
-            let Lane { from, to, .. } = moving.lane;
-            let companion_count = dot_positions.iter().filter(|other| other.distance(moving.position) < 0.5).count();
-            let shift = companion_count.min(MAX_COMPANIONS) as f64 * dot_width / from.distance(to).max(1.0);
-            dot_positions.push(moving.position);
-            let position = moving.position.moved((from.y - to.y) * shift, (to.x - from.x) * shift);
-            shapes.push(draw_bundle(&moving, dot, position));
+        }
+        spread_companions(&mut dots, painter.dot_target_size());
+        if self.details.exposes_dots {
+            plan.expose_dots(&mut dots, &labels);
+        }
+
+        // From back to front: neither an arrow nor a dot may cover a label.
+        for dot in &dots {
+            shapes.push(draw_bundle(dot, painter.draw_dot(dot.bundle), dot.position));
         }
         shapes.extend(labels);
         shapes
@@ -193,6 +193,18 @@ impl ClusterPicture {
             shapes.push(mark.on_layer(Layer::Background).beneath());
         }
         shapes
+    }
+}
+
+/// Puts dots that travel together side by side, `spacing` pixels apart, so that the user can select each.
+fn spread_companions(dots: &mut [MovingBundle<'_>], spacing: f64) {
+    let mut lane_positions: Vec<Point> = Vec::new();
+    for dot in dots {
+        let Lane { from, to, .. } = dot.lane;
+        let companion_count = lane_positions.iter().filter(|other| other.distance(dot.position) < 0.5).count();
+        let shift = companion_count.min(MAX_COMPANIONS) as f64 * spacing / from.distance(to).max(1.0);
+        lane_positions.push(dot.position);
+        dot.position = dot.position.moved((from.y - to.y) * shift, (to.x - from.x) * shift);
     }
 }
 

@@ -77,8 +77,8 @@ pub struct Participants {
     pub clients: Vec<ClientId>,
     /// The number of lines in a node's label.
     pub label_lines: usize,
-    /// How many of those lines are only a margin, which a picture gives up before it scrolls.
-    pub spare_lines: usize,
+    /// Whether each label ends with a log. Its lines include a margin, which a picture gives up before it scrolls.
+    pub has_logs: bool,
     /// The report above the nodes.
     pub banner: Option<Banner>,
 }
@@ -157,23 +157,36 @@ impl Layout {
     pub fn scrollable(mut space: Space, participants: &Participants) -> Self {
         const HEIGHT_STEP: f64 = 24.0;
         const MAX_HEIGHT: f64 = 1_600.0;
-        let label_lines = participants.label_lines - participants.spare_lines;
-        let without_margin = Participants { label_lines, ..participants.clone() };
         loop {
-            let mut layout = Self::new(space, participants);
-            if layout.radius < MIN_RADIUS && participants.spare_lines > 0 {
-                layout = Self::new(space, &without_margin);
-            }
-            if layout.radius >= MIN_RADIUS || layout.nodes.len() > MAX_RING_NODES || space.size.height > MAX_HEIGHT {
+            if let Some(layout) = Self::without_scrolling(space, participants) {
                 return layout;
+            }
+            if space.size.height > MAX_HEIGHT {
+                return Self::new(space, participants);
             }
             space.size.height += HEIGHT_STEP;
         }
     }
 
+    /// Lays out `participants` within `space`. Returns `None` if the nodes of a ring would be smaller than
+    /// [`MIN_RADIUS`].
+    #[must_use]
+    pub fn without_scrolling(space: Space, participants: &Participants) -> Option<Self> {
+        let mut layout = Self::new(space, participants);
+        if layout.radius < MIN_RADIUS && participants.has_logs {
+            layout = Self::arranged(space, participants, true);
+        }
+        if layout.radius >= MIN_RADIUS || layout.nodes.len() > MAX_RING_NODES { Some(layout) } else { None }
+    }
+
     /// Lays out the nodes and clients of `participants` within `space`, and shrinks the nodes if necessary.
     #[must_use]
     pub fn new(space: Space, participants: &Participants) -> Self {
+        Self::arranged(space, participants, false)
+    }
+
+    /// Like [`new`](Self::new). If `is_tight`, the logs have no margin.
+    fn arranged(space: Space, participants: &Participants, is_tight: bool) -> Self {
         let Space { size, reserved: (reserved_top, reserved_bottom), font_size } = space;
         let is_narrow = size.width < NARROW;
         let bottom = size.height - reserved_bottom - MARGIN;
@@ -194,7 +207,7 @@ impl Layout {
 
         let group_sizes: Vec<usize> = participants.groups.iter().map(Vec::len).collect();
         let radius = preferred_radius(space, group_sizes.iter().sum(), participants.label_lines);
-        let extent = NodeExtent { radius, font_size, label_lines: participants.label_lines };
+        let extent = NodeExtent { radius, font_size, label_lines: participants.label_lines, is_tight };
         let (radius, group_layouts) = arrange::arrange(&group_sizes, area, extent);
         let mut nodes = Vec::new();
         let mut sides = Vec::new();
