@@ -165,7 +165,8 @@ test("a laptop has the logs beside the ring, and small windows keep them at the 
   await expect(page.locator(".log-tail")).toHaveCount(5);
 
   await lab.visit("");
-  await expect(page.locator(".picture")).toHaveCount(1);
+  await page.locator(".home .log-tail").first().waitFor();
+  await expect(page.locator("#still")).toHaveCount(0);
   await expectPictureSize(page, 390, 340);
   await resize(page, 1366, 650);
   await expectPictureSize(page, 969, 410);
