@@ -13,15 +13,18 @@ use crate::model::{Action, Player, Run};
 use crate::parts::part::memoized;
 use crate::parts::stage::Stage;
 use crate::parts::{board, lanes, menu, table};
+use crate::scene::layout::{Layout, Space};
 use crate::scene::sides::is_weakened;
 
 /// The height of the stage that logs leave free for its padding and a notice, if they are its only view.
 const STAGE_MARGIN: f64 = 70.0;
-/// The height of the stage below which the nodes have no logs next to them, in pixels.
-const MIN_HEIGHT_FOR_LOGS: f64 = 440.0;
+/// The share of the stage's width that a table beside the ring takes. The style sheet has the same value.
+const TABLE_BESIDE_SHARE: f64 = 0.44;
+/// The distance between the rows of the logs beside the ring, in pixels.
+const TABLE_BESIDE_ROW_PITCH: f64 = 38.0;
 /// The maximum width of the table below the picture, in unscaled pixels. The style sheet centres and enlarges it.
 const MAX_TABLE_WIDTH: f64 = 880.0;
-/// With more nodes than this, a projector needs a smaller font to keep names and logs outside the ring.
+/// With more nodes than this, or two runs, a projector needs a smaller font to keep names and logs outside the ring.
 const MAX_UNCROWDED_NODES: usize = 5;
 const CROWDED_FONT_SIZE: f64 = 11.5;
 
@@ -45,13 +48,12 @@ impl App {
         let has_panel = model.player().sheet.is_some();
         // A small picture needs all its space for the nodes.
         let has_spare_space = model.preferences.fits_two_views || (!is_paired && model.shown_views() != Views::Both);
-        let is_cramped = model.preferences.lecture || (self.viewport().is_narrow() && has_panel);
 
         // Logs would take the place of the promises and accepted values of single-decree Paxos.
         let view = &model.run().cursor.view;
         let has_notes = view.nodes.values().any(|node| !view.notes(node).is_empty());
-        let has_space_for_logs = self.stage_height >= MIN_HEIGHT_FOR_LOGS && !is_cramped && !has_notes;
-        let fits_logs = model.shows_counterexample() || has_space_for_logs;
+        let has_log_table = model.shown_views() == Views::Both && !self.shows_board(view);
+        let fits_logs = model.shows_counterexample() || !has_notes;
 
         Details {
             legend: has_spare_space && !model.shows_counterexample(),
@@ -59,7 +61,7 @@ impl App {
             disks: has_spare_space,
             clients: !(model.preferences.lecture && is_paired),
             // Without the table, the logs are next to their nodes, as on the first screen.
-            entries: fits_logs && model.shown_views() == Views::Ring,
+            entries: fits_logs && !has_log_table,
             ..Details::default()
         }
     }
@@ -96,16 +98,32 @@ impl App {
         core::ptr::eq(run, player.run()).then_some(player)
     }
 
+    /// Whether the logs stay next to the nodes. The Laboratory would rather omit them than scroll, unless they are the
+    /// subject of a counterexample or of a class.
+    fn has_space_for_logs(&self, run: &Run, space: Space, details: Details) -> bool {
+        let model = &self.model;
+        if !model.is_laboratory() || model.shows_counterexample() || model.is_projector() {
+            return true;
+        }
+        // The search for a stale read is too slow for every frame.
+        let participants = Details { stale_reads: false, ..details }.participants(&run.cursor.view);
+        Layout::without_scrolling(space, &participants).is_some()
+    }
+
     fn render_cluster(&self, run: &Run, on_action: &Callback<Action>) -> Html {
         let Run { cursor, scenario, .. } = run;
         let details = self.cluster_details();
         let mut space = self.viewport().cluster_space(self.picture_size, details);
-        if self.model.is_projector() && cursor.view.nodes.len() > MAX_UNCROWDED_NODES {
+        let is_crowded_projector = self.model.is_projector() && cursor.view.nodes.len() > MAX_UNCROWDED_NODES;
+        let is_projected_pair = self.model.preferences.lecture && self.model.player().pair().is_some();
+        if is_crowded_projector || is_projected_pair {
             space.font_size = CROWDED_FONT_SIZE;
         }
+        let details = Details { entries: details.entries && self.has_space_for_logs(run, space, details), ..details };
         let details = Details { stale_reads: !run.is_live() && scenario.parsed().is_some(), ..details };
         // A challenge has the layout of a lesson, but its nodes can be selected.
         let details = Details { controls: details.controls || self.model.game().is_some(), ..details };
+        let details = Details { exposes_dots: details.controls && !self.model.player().playback.playing, ..details };
         let inspecting_player = self.inspecting_player(run);
         let menu = if inspecting_player.is_some() { self.model.menu(!self.model.shows_selection()) } else { None };
         let tool = inspecting_player.map(|player| player.tool.clone()).unwrap_or_default();
@@ -183,9 +201,30 @@ impl App {
             // The cells grow to fill the stage, so enlarging them would only cost columns.
             let width = if is_only_view && !self.model.preferences.lecture { self.stage_width } else { width };
             let available_height = (self.stage_height - STAGE_MARGIN) * width / self.stage_width;
-            let height = is_only_view.then(|| available_height.max(logs::height(&view, width)));
+            let height = if is_only_view {
+                Some(available_height)
+            } else if self.has_table_beside() {
+                Some((self.stage_height - STAGE_MARGIN).min(logs::height_with_pitch(
+                    &view,
+                    width,
+                    TABLE_BESIDE_ROW_PITCH,
+                )))
+            } else {
+                None
+            };
+            let height = height.map(|height| height.max(logs::height(&view, width)));
             html! { <table::LogTable {view} time={run.cursor.time} pace={self.model.preferences.pace} {width} {height} {selection} {compared} {on_action} /> }
         }
+    }
+
+    /// Whether the stage has a table beside the ring. Lanes and the log editor need its whole width.
+    pub(super) fn has_table_beside(&self) -> bool {
+        let model = &self.model;
+        self.viewport().has_table_beside()
+            && model.is_laboratory()
+            && model.shown_views() == Views::Both
+            && model.player().pair().is_none()
+            && model.laboratory.editor.logs.is_none()
     }
 
     /// Returns the width for logs and boards in unscaled pixels. They are enlarged in lecture mode and when they fill
@@ -196,6 +235,10 @@ impl App {
         let is_phone = self.viewport().is_phone();
         if self.model.player().pair().is_some() {
             return if is_phone { self.stage_width } else { self.stage_width / 2.0 };
+        }
+
+        if self.has_table_beside() {
+            return self.stage_width * TABLE_BESIDE_SHARE;
         }
 
         let is_enlarged =

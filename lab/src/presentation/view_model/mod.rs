@@ -1,10 +1,9 @@
 //! Protocol-independent display data.
 //!
-//! Messages, roles, entries and outcomes get a shape, a letter, a symbol and text, so colour is never the only
-//! difference. The web UI decides layout, colours and animation. Read `kinds` for the shapes of messages, `messages`
-//! for their contents, and `nodes`, `entries` and `outcomes` for the rest. `tally` has the votes that a node
-//! has counted. Then read `explanation`, which covers events
-//! and their rules.
+//! Messages, roles, entries and outcomes get a symbol and text, so colour is never the only difference. The web UI
+//! decides layout, colours and animation. Read `kinds` for the kinds of messages, `messages` for their contents, and
+//! `nodes`, `entries` and `outcomes` for the rest. `tally` has the votes that a node has counted. Then read
+//! `explanation`, which covers events and their rules.
 
 mod board;
 #[cfg(test)]
@@ -40,7 +39,7 @@ pub use contents::{
 pub(crate) use contents::{MessageContext, newest_command_holders};
 pub(crate) use entries::truncate_label;
 pub use entries::{EntryClass, EntryDisplay, entry_display};
-pub use kinds::{ChunkRange, Glyph, MessageDisplay, MessageKind, MessageStyle, Shape};
+pub use kinds::{ChunkRange, Glyph, MessageDisplay, MessageKind, MessageStyle};
 pub use log_notes::{LogNote, log_note_legend, log_notes};
 pub use messages::message_display;
 pub use new_view::{NewViewTable, Report, ReportColumn, new_view_table};

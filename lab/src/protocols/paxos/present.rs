@@ -5,7 +5,7 @@ use quorumscope_core::record::{Detail, Role};
 use quorumscope_core::rules::Rule;
 
 use super::describe::{ADOPT, CHOSEN, SNAPSHOT};
-use super::{board, messages, picture};
+use super::{board, picture};
 use crate::presentation::describe::Rationale;
 use crate::presentation::present::{Presentation, Sections};
 use crate::text::text;
@@ -22,7 +22,6 @@ pub(crate) static PRESENTATION: Presentation = Presentation {
     ineffective_leader_label: proposer_label,
     node_notes: board::node_notes,
     campaign_phrase: "started a ballot",
-    message_styles: messages::MESSAGE_STYLES,
     hard_state_phrase: "its promise and votes",
     persistence: (
         Rationale("An acceptor persists its promise and its votes before it replies.", "Paxos §2.5"),

@@ -45,6 +45,8 @@ pub struct Details {
     pub actions: bool,
     /// Click targets and tab stops.
     pub controls: bool,
+    /// Whether the dots of messages move out from under labels, so that a click reaches each. In playback they would jump.
+    pub exposes_dots: bool,
     /// The tools above the picture, if it has `controls`.
     pub tools: bool,
 }
@@ -68,6 +70,7 @@ impl Default for Details {
             legend: true,
             actions: true,
             controls: true,
+            exposes_dots: false,
             tools: true,
         }
     }
@@ -118,7 +121,7 @@ impl Details {
         } else {
             None
         };
-        Participants { groups: ring::groups(view), clients, label_lines, banner }
+        Participants { groups: ring::groups(view), clients, label_lines, has_logs: self.entries, banner }
     }
 
     fn shows_violation(self, view: &View) -> bool {
