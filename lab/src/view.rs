@@ -21,6 +21,7 @@ use quorumscope_core::types::{
 };
 use strum::IntoStaticStr;
 
+use crate::presentation::equivocation::ByzantineMessages;
 use crate::presentation::snapshots::SnapshotCache;
 
 /// The cluster state after all records up to the cursor.
@@ -52,6 +53,8 @@ pub struct View {
     pub decided: LiteMap<LogIndex, Term>,
     /// The contents of the snapshots, as far as the records determine them.
     pub snapshots: SnapshotCache,
+    /// The latest proposals and votes of the Byzantine nodes.
+    pub byzantine_messages: ByzantineMessages,
     /// The property violations so far.
     pub violations: Vec<Violation>,
     /// The browser tabs of a live cluster.

@@ -2,12 +2,14 @@
 
 import { DESKTOP, PHONE, expect, onScreens, test } from "../browser/fixtures.mjs";
 
+const attack = (page, name) => page.getByTestId("menu-attack").filter({ hasText: name });
+
 test("the node menu makes a node Byzantine", async ({ lab, page }) => {
   await lab.openAt("pbft-silent-primary", 0.2);
   await lab.selectNode("n3");
   await lab.actOnNode("attacks");
   await lab.checkScreen("attacks");
-  await lab.click("lie-withhold");
+  await lab.click(attack(page, "Stay silent"));
   await expect(page.locator(".mask")).toHaveAttribute("data-testid", "liar-n3");
   await expect(lab.nodeButton("n3")).toHaveAttribute("aria-label", /backup, lies/);
   await lab.checkScreen("byzantine");
@@ -23,19 +25,18 @@ test("the node menu makes a node Byzantine", async ({ lab, page }) => {
 
 test("too many Byzantine nodes void the guarantees", async ({ lab, page }) => {
   await lab.openAt("pbft-silent-primary", 0.2);
-  for (const [node, attack] of [
-    ["n1", "lie-twins"],
-    ["n2", "together-twins"],
+  for (const [node, name] of [
+    ["n1", "Propose two values"],
+    ["n2", "Propose two values with n1"],
   ]) {
     await lab.selectNode(node);
     await expect(lab.selectionHeading).toContainText(node);
     await lab.actOnNode("attacks");
-    await lab.click(attack);
+    await lab.click(attack(page, name));
+    await lab.click("split");
     await expect(page.getByTestId(`liar-${node}`)).toBeAttached();
   }
   await expect(lab.hint).toContainText("no guarantee holds");
-  await lab.actOnNode("attacks");
-  await expect(page.getByTestId("liars")).toHaveText(/^n1, n2 are Byzantine, but only 1 of 4/);
   await lab.checkScreen("warning");
 });
 
@@ -111,14 +112,35 @@ onScreens([DESKTOP, PHONE], () => {
     await lab.openAt("pbft-silent-primary", 0.2);
     await lab.selectNode("n2");
     await lab.actOnNode("attacks");
-    for (const node of ["n3", "n4"]) await page.locator(`[data-victims=withhold] input[value=${node}]`).click();
+    await lab.click("menu-more-attacks");
+    await lab.click(attack(page, "Leave nodes out"));
+    await lab.click(lab.node("n3").locator(".name"));
+    await expect(page.getByTestId("split")).toHaveText("Leave out n3, n4");
     await lab.checkScreen("targets");
-    await lab.click("lie-withhold");
+    await lab.click("split");
+    await lab.selectNode("n2");
     await lab.inInspector(() => expect(page.getByTestId("lies")).toContainText("It targets n3, n4."));
     await lab.actOnNode("attacks");
-    await expect(page.locator("[data-victims=delay]"), "a delay affects all nodes").toHaveCount(0);
-    // If no target is ticked, the seed chooses.
-    await lab.click("lie-censor");
+    await lab.click("menu-more-attacks");
+    await lab.click(attack(page, "Ignore Ann"));
     await lab.inInspector(() => expect(page.getByTestId("lies")).toContainText(/censor.*c1/));
   });
+});
+
+test("no page of the attack menu hides a node", async ({ lab, page }) => {
+  await lab.openAt("pbft-silent-primary", 0.2);
+  for (const subject of ["n1", "n4"]) {
+    await lab.selectNode(subject);
+    await lab.actOnNode("attacks");
+    for (let number = 0; number < 4; number++) {
+      if (number > 0) await lab.click("menu-more-attacks");
+      const menu = await page.getByTestId("action-menu").boundingBox();
+      for (const name of await page.locator(".node .name").all()) {
+        const { x, y, width, height } = await name.boundingBox();
+        const isClear = x > menu.x + menu.width || x + width < menu.x || y > menu.y + menu.height || y + height < menu.y;
+        expect(isClear, `page ${number} of ${subject} hides ${await name.textContent()}`).toBe(true);
+      }
+    }
+    await lab.press("Escape");
+  }
 });

@@ -24,6 +24,16 @@ test("a write commits without input, and one key press brings a new leader", asy
   expect(new URL(page.url()).hash).toBe("");
 });
 
+test("two liars break agreement, and the visitor starts over", async ({ page }) => {
+  await page.getByTestId("protocol-pbft").click();
+  await page.getByRole("button", { name: "Make the primary lie" }).click();
+  await page.getByTestId("face-n1").filter({ hasText: "told n4" }).waitFor();
+  await page.getByRole("button", { name: "Make a second server lie" }).click();
+  await page.getByTestId("violation-banner").waitFor({ timeout: 60_000 });
+  await page.getByTestId("start-over").click();
+  await expect(page.locator(".mask, [data-testid=violation-banner]")).toHaveCount(0);
+});
+
 onScreens([PHONE], () => {
   test("a phone can crash a node, switch protocol, make a node lie and cut the network", async ({ page }) => {
     await page.getByTestId("node-n2").locator(".body").tap({ force: true });
@@ -31,7 +41,7 @@ onScreens([PHONE], () => {
     await page.getByTestId("protocol-pbft").tap();
     await page.getByRole("heading", { name: "Four servers." }).waitFor();
     await page.getByTestId("lie").tap();
-    await expect(page.getByTestId("lie")).toHaveText("Make another lie");
+    await expect(page.getByTestId("lie")).toHaveText("Make a second server lie");
     await page.getByTestId("cut-network").tap();
     await page.getByTestId("quorum").filter({ hasText: "no quorum" }).waitFor();
     await page.getByTestId("play").tap();

@@ -175,12 +175,11 @@ test("the keyboard adds a voter and makes a node Byzantine", async ({ lab, page 
   await expect(lab.selectionHeading).toContainText("n2");
   await lab.tabTo("menu-attacks");
   await lab.press("Enter");
-  await lab.tabTo("lie-silent");
-  await expect(page.getByTestId("lie-silent")).toHaveAccessibleDescription("it sends no messages");
+  await lab.tabTo("menu-attack");
+  await lab.press("Tab");
+  await expect(page.locator(":focus")).toHaveAccessibleDescription("it sends no messages");
   await lab.press("Enter");
   await expect(page.getByTestId("liar-n2")).toBeAttached();
-  await lab.actOnNode("attacks");
-  await expect(page.getByTestId("lie-silent")).toHaveAttribute("aria-pressed", "true");
   await expect(page.getByTestId("lies")).not.toContainText("It targets");
 });
 

@@ -10,8 +10,8 @@ function collectReplays() {
   new MutationObserver(collect).observe(document, { subtree: true, childList: true, characterData: true });
 }
 
-const expectReplay = (page, pattern) =>
-  expect.poll(() => page.evaluate(() => [...window.replays].join("\n"))).toMatch(pattern);
+const expectReplay = (page, pattern, options) =>
+  expect.poll(() => page.evaluate(() => [...window.replays].join("\n")), options).toMatch(pattern);
 
 for (const [protocol, screen, change] of [
   ["raft", PHONE, /The election of n\d took [\d.]+\s[mµ]?s/],
@@ -39,6 +39,22 @@ for (const [protocol, screen, change] of [
       await lab.pause();
       await expect(page.getByTestId("playback")).toHaveText("History");
       expect(await axe(page)).toEqual([]);
+    });
+
+    test(`${protocol}: one button each starts a snapshot, an election and a partition`, async ({ cluster, lab, page }) => {
+      test.slow();
+      await page.addInitScript(collectReplays);
+      await lab.open(cluster.live);
+      await lab.leader();
+      await lab.click("leave-behind");
+      await expectReplay(page, /The snapshot transfer to n\d took/, { timeout: 60_000 });
+      await lab.checkScreen("snapshot");
+
+      await page.evaluate(() => window.replays.clear());
+      await lab.click("crash-leader");
+      await expectReplay(page, change);
+      await lab.click("cut-network");
+      await page.getByTestId("quorum").first().waitFor();
     });
   });
 }

@@ -168,15 +168,16 @@ for (const [protocol, screen] of [
       await lab.seek(0.6);
       await lab.selectNode("n5");
       await lab.actOnNode("attacks");
-      await expect(page.getByTestId("no-lies")).toContainText("a voter first");
-      await expect(page.getByTestId("attack-form")).toHaveCount(0);
+      await expect(page.getByTestId("notice")).toContainText("a voter first");
+      await expect(page.getByTestId("menu-attack")).toHaveCount(0);
+      await lab.click("notice-close");
       await lab.selectNode("n5");
       await expect(lab.selection).not.toContainText(/learner|observer/);
       await lab.edit(() => lab.click("promote"));
       await lab.seek(1.6);
       await lab.expectMembership(voters(5));
       await lab.actOnNode("attacks");
-      await expect(page.getByTestId("attack-form")).toBeAttached();
+      await expect(page.getByTestId("menu-attack").first()).toBeAttached();
       await lab.click("menu-back");
 
       await lab.selectNode("n1");

@@ -114,7 +114,7 @@ fn resolve_common(name: &str, value: &str, model: &Model) -> Option<Command> {
         "escape" => escape_action(model),
         "rules" => return Some(Command::OpenRules),
         "help" => return Some(Command::ShowLegend),
-        "confirm" if matches!(model.player().tool, Tool::Partition(_)) => Action::ConfirmPartition,
+        "confirm" if model.player().tool != Tool::Select => Action::ConfirmChoice,
         "search" => return Some(Command::Focus(crate::parts::event_list::SEARCH_FIELD, Some(Sheet::Events))),
         "propose" => return Some(Command::Focus("#propose-key", Some(Sheet::Inspector))),
         "views" => {
@@ -132,7 +132,7 @@ fn resolve_common(name: &str, value: &str, model: &Model) -> Option<Command> {
         "save-trace" => Action::SaveTrace,
         "embed" => return Some(Command::OpenEmbedPage),
         "partition" => match model.player().tool {
-            Tool::Partition(_) => Action::Tool(Tool::Select),
+            Tool::Partition(_) | Tool::Victims(_) => Action::Tool(Tool::Select),
             Tool::Select => Action::Tool(Tool::Partition(BTreeSet::new())),
         },
         "heal" => Action::Execute(ClusterCommand::Heal),
@@ -149,7 +149,7 @@ fn resolve_common(name: &str, value: &str, model: &Model) -> Option<Command> {
                 return None;
             }
             match model.player().tool {
-                Tool::Partition(_) => Action::ToggleNode(node),
+                Tool::Partition(_) | Tool::Victims(_) => Action::ToggleNode(node),
                 Tool::Select => Action::Select(Some(Selection::Node(node))),
             }
         }

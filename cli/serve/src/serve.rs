@@ -42,6 +42,9 @@ const SNAPSHOT_CONFIG: SnapshotConfig = SnapshotConfig {
     max_bytes: 64 << 20,
 };
 
+/// Snapshot settings for a teaching cluster: a node that has missed any entry of a snapshot needs that snapshot.
+const TEACHING_SNAPSHOT_CONFIG: SnapshotConfig = SnapshotConfig { retained_entries: 0, ..SNAPSHOT_CONFIG };
+
 /// Serve the page and native nodes
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:
@@ -306,7 +309,7 @@ fn relay_token(options: &tabs::Options, watched: Option<(&NodeConfig, &Tokens)>)
 
 /// Builds the host settings. Class mode starts with one native node, which uses the same WAN timeouts as the phones.
 fn host_settings(arguments: &Serve, address: SocketAddr, tokens: &Tokens) -> HostSettings {
-    let (name, config) = if arguments.tabs.class {
+    let (name, mut config) = if arguments.tabs.class {
         ("a class".into(), raft_config(Profile::Wan, 1))
     } else {
         (
@@ -314,6 +317,9 @@ fn host_settings(arguments: &Serve, address: SocketAddr, tokens: &Tokens) -> Hos
             raft_config(arguments.profile, arguments.voter_count()),
         )
     };
+    if !arguments.tabs.class && arguments.data.is_none() {
+        config.snapshots = TEACHING_SNAPSHOT_CONFIG;
+    }
     HostSettings {
         name,
         protocol: arguments.protocol,

@@ -95,6 +95,9 @@ attacks! {
     SlowState = "slow-state",
     /// HotStuff: as leader, extends the parent of the last certified block, to orphan that block (tail forking).
     OmitBlock = "omit-block",
+    /// As leader, proposes one request to its victims and another to the rest, at the same position. Colluding nodes
+    /// vote for both.
+    Equivocate = "equivocate",
 }
 
 impl Attack {
@@ -153,6 +156,7 @@ impl Attack {
             | Self::FalseTime
             | Self::OmitBlock => &[ProtocolName::HotStuff],
             Self::Twins
+            | Self::Equivocate
             | Self::Withhold
             | Self::Delay
             | Self::Replay
@@ -174,5 +178,11 @@ impl Attack {
     /// Returns the attacks that apply to `protocol`.
     pub fn applicable_to(protocol: ProtocolName) -> impl Iterator<Item = Self> {
         Self::ALL.into_iter().filter(move |attack| attack.applies_to(protocol))
+    }
+
+    /// Returns the attacks that generated scenarios of `protocol` use. `Equivocate` is left out: it is a special case
+    /// of `Twins` that is easier to watch.
+    pub fn generated_for(protocol: ProtocolName) -> impl Iterator<Item = Self> {
+        Self::applicable_to(protocol).filter(|attack| *attack != Self::Equivocate)
     }
 }

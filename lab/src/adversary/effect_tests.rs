@@ -9,7 +9,7 @@ use super::{Attack, ClientAttack};
 use crate::check::linearizable::{self, Verdict};
 use crate::scenario::profile::{Profile, SHORTEST_RUN, generate};
 use crate::scenario::{ProtocolName, Run, Scenario, is_kind};
-use crate::view::Content;
+use crate::view::{Content, View};
 
 fn byzantine_protocols() -> impl Iterator<Item = &'static str> {
     ["pbft", "hotstuff", "hybrid"].into_iter().step_by(crate::sweep::stride())
@@ -166,6 +166,27 @@ fn slow_state_delays_only_state_transfer() {
     }
 }
 
+/// Whichever side has the quorum, a leader's own rival write neither breaks nor stalls the cluster.
+#[test]
+fn equivocating_leader_invents_a_rival_for_a_single_client() {
+    for protocol in byzantine_protocols() {
+        for victims in ["'n4'", "['n3', 'n4']"] {
+            let mut shown_labels = Vec::new();
+            for liar in [1, 2] {
+                let step = format!("byzantine = {{ node = 'n{liar}', as = ['equivocate'], against = {victims} }}");
+                let mut view = View::default();
+                for record in run_safely(protocol, &format!("[[step]]\nat = '0s'\n{step}")).take_records() {
+                    view.fold(&record);
+                    if let Some(equivocation) = view.equivocation(NodeId(liar)) {
+                        shown_labels.extend(equivocation.faces.map(|face| face.label));
+                    }
+                }
+            }
+            assert!(shown_labels.iter().any(|label| label.ends_with("=evil")), "{protocol} against {victims}");
+        }
+    }
+}
+
 /// An honest leader extends the attacker's block, although that block skips a certified one.
 #[test]
 fn omit_block_orphans_a_certified_block() {
@@ -244,7 +265,7 @@ fn byzantine_profile_generates_every_attack() {
         }
 
         // An attack's name is followed by its delay, or else by the closing quote.
-        for attack in Attack::applicable_to(protocol) {
+        for attack in Attack::generated_for(protocol) {
             let name = attack.name();
             let end = if attack.takes_delay() { ' ' } else { '"' };
             assert!(generated_toml.contains(&format!("\"{name}{end}")), "{} {name}", protocol.name());

@@ -50,7 +50,7 @@ pub(super) fn apply_attack<P: Attackable>(
     count_attack: &mut dyn FnMut(Attack),
 ) {
     match attack {
-        Attack::Twins | Attack::Censor | Attack::FalseReply => out.push(outgoing),
+        Attack::Twins | Attack::Equivocate | Attack::Censor | Attack::FalseReply => out.push(outgoing),
         Attack::Silent => count_attack(attack),
         Attack::Withhold if node.plan.is_victim(outgoing.to) => count_attack(attack),
         Attack::Withhold => out.push(outgoing),

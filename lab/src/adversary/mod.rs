@@ -6,14 +6,15 @@
 //!
 //! `generic` and `mutate` have the attacks that work in every protocol, and `protocols/<name>/attacks` has the others.
 //! `targets` validates an attack's targets, `epoch` carries attacks across membership changes, `frame` forges evidence,
-//! and `twin` runs a twin's second copy. `client` lists the attacks of clients. `sim::byzantine` delivers the resulting
-//! messages. Crash-tolerant protocols have no Byzantine nodes.
+//! `twin` runs a twin's second copy, and `equivocator` holds requests back for it. `client` lists the attacks of
+//! clients. `sim::byzantine` delivers the resulting messages. Crash-tolerant protocols have no Byzantine nodes.
 
 mod attack;
 mod client;
 #[cfg(test)]
 mod effect_tests;
 mod epoch;
+mod equivocator;
 pub(crate) mod frame;
 mod generic;
 mod mutate;
@@ -37,6 +38,7 @@ use quorumscope_core::types::{ClientId, NodeId, TimeDelta};
 
 pub use attack::Attack;
 pub use client::ClientAttack;
+use equivocator::Equivocator;
 pub(crate) use targets::{check_effective, check_targeted};
 pub(crate) use twin::TwinCopy;
 
@@ -220,6 +222,7 @@ pub(crate) struct ByzantineNode<P: Protocol> {
     history: VecDeque<(NodeId, P::Message)>,
     /// A twin's second copy; `None` if the node is down or is not a twin.
     pub(crate) second_copy: Option<TwinCopy<P>>,
+    pub(crate) equivocator: Equivocator,
 }
 
 /// A received message after the adversary has filtered it.
@@ -234,7 +237,7 @@ pub(crate) struct Incoming<M> {
 
 impl<P: Attackable> ByzantineNode<P> {
     pub(crate) fn new(plan: Arc<AttackPlan>, me: NodeId, rng: Rng) -> Self {
-        Self { plan, me, rng, history: VecDeque::new(), second_copy: None }
+        Self { plan, me, rng, history: VecDeque::new(), second_copy: None, equivocator: Equivocator::default() }
     }
 
     /// Updates the voters used in forged certificates.
@@ -272,7 +275,7 @@ impl<P: Attackable> ByzantineNode<P> {
                 return Vec::new(); // The other copy talks to that node.
             }
         }
-        if outgoing.is_from_second_copy {
+        if outgoing.is_from_second_copy && self.plan.uses(Attack::Twins) {
             count_attack(Attack::Twins);
         }
 

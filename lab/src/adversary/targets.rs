@@ -12,7 +12,13 @@ impl Attack {
     /// Returns whether the attack targets specific nodes.
     #[must_use]
     pub fn targets_nodes(self) -> bool {
-        matches!(self, Self::Twins | Self::Withhold)
+        self.splits_nodes() || self == Self::Withhold
+    }
+
+    /// Returns whether the attack shows its victims one face and the other nodes another, so that it needs both.
+    #[must_use]
+    pub fn splits_nodes(self) -> bool {
+        matches!(self, Self::Twins | Self::Equivocate)
     }
 
     /// Returns whether the attack targets specific clients.
@@ -29,7 +35,7 @@ pub(crate) fn check_targeted(attacks: &[Attack], name: &str, is_client: bool) ->
         return None;
     }
     let explanation =
-        if is_client { "clients; only \"censor\" does" } else { "nodes; only \"twins\" and \"withhold\" do" };
+        if is_client { "clients; only \"censor\" does" } else { "nodes; only \"twins\", \"equivocate\" and \"withhold\" do" };
     Some(format!("\"against\" names {name}, but none of these attacks targets individual {explanation}"))
 }
 
@@ -57,10 +63,13 @@ pub(crate) fn check_effective(
         }
     }
 
-    if attacks.contains(&Attack::Twins) && honest.iter().all(is_victim) {
-        let reason =
-            "\"twins\" splits the other nodes into two groups, but \"against\" names all of them: leave one out";
-        return Some(reason.to_owned());
+    if let Some(attack) = attacks.iter().find(|attack| attack.splits_nodes())
+        && honest.iter().all(is_victim)
+    {
+        return Some(format!(
+            "\"{}\" splits the other nodes into two groups, but \"against\" names all of them: leave one out",
+            attack.name()
+        ));
     }
     None
 }

@@ -267,8 +267,9 @@ impl View {
             let from = Endpoint::Node(from);
             let to = Endpoint::Node(waiting.to);
             let content = Content::Peer(waiting.message);
-            self.messages
-                .insert((message, 0), MessageView { from, to, content, departed: record.at, arrives, held: false });
+            let in_flight = MessageView { from, to, content, departed: record.at, arrives, held: false };
+            self.record_byzantine_message(&in_flight);
+            self.messages.insert((message, 0), in_flight);
         }
     }
 

@@ -2,6 +2,7 @@
 
 pub mod chart;
 pub(crate) mod describe;
+pub mod equivocation;
 pub mod explanation;
 mod fold;
 pub mod lanes;

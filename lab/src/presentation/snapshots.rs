@@ -10,6 +10,7 @@ use quorumscope_core::entry::{Entry, EntryKind};
 use quorumscope_core::machine::any::{AnyMachine, MachineKind};
 use quorumscope_core::machine::kv::{KeyValue, ListRequest, Operation};
 use quorumscope_core::machine::session::{Payload, Sessions};
+use quorumscope_core::record::AnyHard;
 use quorumscope_core::snapshot::SnapshotMeta;
 use quorumscope_core::types::{Digest, LogIndex, NodeId};
 
@@ -96,6 +97,22 @@ impl SnapshotCache {
 }
 
 impl View {
+    /// The replicas that have signed the checkpoint whose state has this digest, according to the certificate that
+    /// `receiver` has accepted. Empty if it has none, or if the protocol does not sign its snapshots.
+    #[must_use]
+    pub fn checkpoint_signers(&self, receiver: NodeId, digest: Digest) -> Vec<NodeId> {
+        let stable = match self.nodes.get(&receiver).and_then(|node| node.hard.as_ref()) {
+            Some(AnyHard::Pbft(hard)) => hard.stable.as_ref(),
+            Some(AnyHard::HotStuff(hard)) => hard.stable.as_ref(),
+            Some(AnyHard::Hybrid(hard)) => hard.bft.as_ref().and_then(|pbft| pbft.stable.as_ref()),
+            Some(AnyHard::Raft(_) | AnyHard::Paxos(_)) | None => None,
+        };
+        match stable {
+            Some(stable) if stable.checkpoint.digest == digest => stable.certificate.voters().collect(),
+            Some(_) | None => Vec::new(),
+        }
+    }
+
     /// Caches the contents of a snapshot of node `id`. Must be called before the node's log is compacted.
     pub(super) fn cache_snapshot(&mut self, id: NodeId, meta: &SnapshotMeta) {
         if self.snapshots.rebuilt.iter().any(|cached| cached.matches(meta)) {

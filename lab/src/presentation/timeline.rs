@@ -140,6 +140,12 @@ impl Timeline {
         self.end_view.protocol_name()
     }
 
+    /// The view after the last record.
+    #[must_use]
+    pub fn end_view(&self) -> &View {
+        &self.end_view
+    }
+
     /// The number of retained records.
     #[must_use]
     pub fn len(&self) -> u64 {

@@ -161,7 +161,7 @@ fn ineffective_byzantine_step_is_rejected() {
         ),
         (
             "node = \"n1\"\nas = [\"silent\"]\nagainst = \"followers\"",
-            "line 9: \"against\" names followers, but none of these attacks targets individual nodes; only \"twins\" \
+            "line 9: \"against\" names followers, but none of these attacks targets individual nodes; only \"twins\", \"equivocate\" \
              and \"withhold\" do",
         ),
         (

@@ -163,7 +163,7 @@ impl Profile {
         counters.retain(|counter| !common.contains(counter));
         counters.extend(common);
         if self == Self::Byzantine {
-            counters.extend(Attack::applicable_to(protocol).map(Attack::counter_name));
+            counters.extend(Attack::generated_for(protocol).map(Attack::counter_name));
         }
         counters
     }

@@ -52,17 +52,22 @@ impl<P: SimProtocol> World<P> {
         Some(action(adversary, config, &mut |attack| coverage.count_attack(attack)))
     }
 
-    /// Resets the adversary when a node starts or turns Byzantine. A twin's second copy recovers from the first copy's
-    /// disk.
+    /// Resets the adversary when a node starts or turns Byzantine, or its split ends. Only a twin has a second copy then.
     pub(crate) fn start_adversary(&mut self, index: usize) {
+        let Some(adversary) = self.nodes.get_mut(index).and_then(|node| node.adversary.as_mut()) else { return };
+        adversary.second_copy = None;
+        adversary.equivocator.split_at = None;
+        if adversary.plan.uses(Attack::Twins) {
+            self.fork_second_copy(index);
+        }
+    }
+
+    /// Gives a Byzantine node a new second copy, which recovers from the first copy's disk.
+    pub(super) fn fork_second_copy(&mut self, index: usize) {
         let initial_state = P::machine(&self.config, self.setup.machine);
         let Some(node) = self.nodes.get_mut(index) else { return };
         let now = node.agreed_time(self.now);
         let Some(adversary) = &mut node.adversary else { return };
-        if !adversary.plan.uses(Attack::Twins) {
-            adversary.second_copy = None;
-            return;
-        }
         let mut rng = Rng::new(self.setup.seed, rng_stream::BYZANTINE + u64::from(node.id.0));
         let seed = rng.bits() ^ u64::from(node.incarnation.0);
         adversary.second_copy =

@@ -18,6 +18,7 @@ mod coverage;
 mod driver;
 mod driver_port;
 mod epochs;
+mod equivocation;
 mod execute;
 mod fault;
 mod healthy_quorum;

@@ -330,6 +330,9 @@ impl<P: SimProtocol> World<P> {
     /// Issues the workload's next operation when the think time has elapsed.
     pub(crate) fn on_think_time_elapsed(&mut self, index: usize) {
         let write_in_turn = turns::next_write(&self.clients, index);
+        if write_in_turn.is_some() && self.postpone_turn(index) {
+            return;
+        }
         let Some(client) = self.clients.get_mut(index) else { return };
         let Some(workload) = client.setup.workload else { return };
         if client.remaining_operations == 0 {

@@ -185,9 +185,13 @@ impl<P: SimProtocol> World<P> {
         let client = session_ids::owner(bundle.client());
         let proposal_record = self.recorder.emit(self.stamp(index, Some(cause)), || Body::Proposed { client, number });
         let is_from_signer = from == Endpoint::Client(client);
-        if is_from_signer && self.accepts_request(index, client) && self.verify(index, &checks) {
-            self.step_second_copy(index, proposal_record, Input::Requests(vec![Arc::clone(&bundle)]));
-            self.step_node(index, proposal_record, Input::Requests(vec![bundle]));
+        if !is_from_signer || !self.accepts_request(index, client) || !self.verify(index, &checks) {
+            return;
         }
+        if self.equivocates(index) {
+            return self.equivocate(index, proposal_record, bundle);
+        }
+        self.step_second_copy(index, proposal_record, Input::Requests(vec![Arc::clone(&bundle)]));
+        self.step_node(index, proposal_record, Input::Requests(vec![bundle]));
     }
 }

@@ -34,6 +34,7 @@ impl<P: SimProtocol> World<P> {
             convicted: self.convicted.clone(),
             decided: self.decided.as_ref().clone(),
             snapshots: Default::default(),
+            byzantine_messages: Default::default(),
             violations: self.violations.clone(),
             tabs: Default::default(),
             gaps: 0,

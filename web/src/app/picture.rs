@@ -130,10 +130,7 @@ impl App {
             return Html::default();
         }
         let Some(menu) = model.menu(!model.shows_selection()) else { return Html::default() };
-        memoized(
-            menu::Props::new(menu, None, &model.run().cursor.view, &model.run().insight, &self.on_action),
-            menu::menu,
-        )
+        memoized(menu::Props { menu, surroundings: None, on_action: self.on_action.clone() }, menu::menu)
     }
 
     fn render_lanes(&self, run: &Run, on_action: &Callback<Action>) -> Html {

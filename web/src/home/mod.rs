@@ -3,6 +3,8 @@
 //! This module renders the parts, with the Laboratory's stage. `model::home` plays and describes the run.
 
 #[cfg(test)]
+mod action_tests;
+#[cfg(test)]
 mod tests;
 
 use quorumscope_figure::draw::cluster::Details;
@@ -11,7 +13,8 @@ use yew::prelude::*;
 
 use crate::js;
 use crate::model::Action;
-use crate::model::home::{Fault, Home, HomeAction, PROTOCOLS};
+use crate::model::faults::Fault;
+use crate::model::home::{Home, HomeAction, PROTOCOLS};
 use crate::model::selection::{Selection, Tool};
 use crate::parts::click_handler;
 use crate::parts::stage::Stage;
@@ -99,21 +102,24 @@ pub fn render_controls(ControlsProps { view, committed, on_action }: &ControlsPr
             </button>
         }
     });
+    let is_safe = view.violations.is_empty();
     // A disabled button would lose the focus, so the buttons that cannot act right now only say so.
     let fault_button = |fault: Fault, test_id: &'static str, label: &str| {
         html! {
-            <button class={(fault == Fault::CrashLeader).then_some("primary")} data-testid={test_id} aria-disabled={fault.commands(view).is_empty().to_string()}
+            <button class={(fault == Fault::CrashLeader && is_safe).then_some("primary")} data-testid={test_id} aria-disabled={fault.commands(view).is_none().to_string()}
                 onclick={click_handler(on_action, Action::Home(HomeAction::Inject(fault)))}>{ label }</button>
         }
     };
-    let has_byzantine = view.nodes.values().any(|node| node.is_byzantine);
     html! {
         <>
             <div class="faults">
                 { fault_button(Fault::CrashLeader, "crash-leader", &words::crash_leader_label(view)) }
                 { fault_button(Fault::TogglePartition, "cut-network", if view.cut.is_empty() { words::CUT } else { words::HEAL }) }
+                { fault_button(Fault::LeaveBehind, "leave-behind", words::LEAVE_BEHIND) }
+                if view.is_bft() { { fault_button(Fault::AddByzantine, "lie", &words::lie_label(view)) } }
                 { fault_button(Fault::RestartAll, "restart-all", words::RESTART) }
-                if view.is_bft() { { fault_button(Fault::AddByzantine, "lie", if has_byzantine { words::MAKE_SECOND_BYZANTINE } else { words::MAKE_BYZANTINE }) } }
+                <button class={(!is_safe).then_some("primary")} data-testid="start-over"
+                    onclick={click_handler(on_action, Action::Home(HomeAction::Start(view.protocol_name())))}>{ words::START_OVER }</button>
                 <p>{ if js::matches_media("(hover: none)") { words::TAP_HINT } else { words::CLICK_HINT } }</p>
             </div>
             <div class="status">

@@ -14,7 +14,8 @@ use quorumscope_lab::view::View;
 
 use super::{picture_details, picture_space};
 use crate::model::Action;
-use crate::model::home::{Fault, Home, HomeAction, MAX_AGE, PROTOCOLS};
+use crate::model::faults::Fault;
+use crate::model::home::{Home, HomeAction, MAX_AGE, PROTOCOLS};
 use crate::model::speed::Speed;
 use crate::model::tests::Page;
 use crate::scene::geometry_tests::LabelCoverage;
@@ -22,21 +23,21 @@ use crate::scene::layout::{Layout, Size};
 use crate::scene::motion::{Micros, Pace};
 use crate::{link, sweep};
 
-const FRAME_MS: f64 = 50.0;
+pub(super) const FRAME_MS: f64 = 50.0;
 const PLAY_TIMEOUT_MS: f64 = 60_000.0;
 
 // Indices into `PROTOCOLS`.
 const RAFT: usize = 0;
 const PAXOS: usize = 1;
-const PBFT: usize = 2;
-const HOTSTUFF: usize = 3;
+pub(super) const PBFT: usize = 2;
+pub(super) const HOTSTUFF: usize = 3;
 
 /// The picture's size in windows of 1440×900, 1280×720 and 390×844.
-const PICTURE_SIZES: [Size; 3] =
+pub(super) const PICTURE_SIZES: [Size; 3] =
     [Size { width: 1022.0, height: 700.0 }, Size { width: 909.0, height: 520.0 }, Size { width: 390.0, height: 452.0 }];
 
 /// A page that shows the first screen with `PROTOCOLS[protocol]`.
-fn open_home_page(protocol: usize) -> Page {
+pub(super) fn open_home_page(protocol: usize) -> Page {
     let mut page = Page::empty();
     page.navigate("");
     if protocol != RAFT {
@@ -46,24 +47,24 @@ fn open_home_page(protocol: usize) -> Page {
 }
 
 impl Page {
-    fn home(&self) -> &Home {
+    pub(super) fn home(&self) -> &Home {
         self.model.home().expect("the first screen is shown")
     }
 
-    fn inject(&mut self, fault: Fault) {
+    pub(super) fn inject(&mut self, fault: Fault) {
         self.dispatch(Action::Home(HomeAction::Inject(fault)));
     }
 }
 
 /// Plays until `is_done` is true, and returns the milliseconds played. Panics after a minute, or if the score
-/// differs from the acknowledged writes by more than the outstanding one.
-fn play_until(page: &mut Page, is_done: impl Fn(&Page) -> bool) -> f64 {
+/// differs from the acknowledged writes by more than the outstanding ones.
+pub(super) fn play_until(page: &mut Page, is_done: impl Fn(&Page) -> bool) -> f64 {
     let mut played_ms = 0.0;
     while !is_done(page) {
         page.dispatch(Action::Frame(FRAME_MS));
         played_ms += FRAME_MS;
         let Home { view, committed, .. } = page.home();
-        let is_counted = matches!(committed.checked_sub(acknowledged_writes(view)), Some(0 | 1));
+        let is_counted = matches!(committed.checked_sub(acknowledged_writes(view)), Some(0..=2));
         assert!(is_counted || !view.violations.is_empty(), "{}: {committed} writes", view.name);
         assert!(played_ms < PLAY_TIMEOUT_MS, "{}: {}", page.home().view.name, page.home().narration());
     }
@@ -302,7 +303,7 @@ fn first_screen_resumes_only_its_own_run() {
 
 #[test]
 fn one_byzantine_node_is_tolerated_but_not_two() {
-    assert_eq!(Fault::AddByzantine.commands(&open_home_page(RAFT).home().view), []);
+    assert_eq!(Fault::AddByzantine.commands(&open_home_page(RAFT).home().view), None);
     for protocol in [PBFT, HOTSTUFF] {
         let mut page = open_home_page(protocol);
         page.inject(Fault::AddByzantine);
@@ -313,7 +314,7 @@ fn one_byzantine_node_is_tolerated_but_not_two() {
 
         // A second Byzantine node is more than four nodes tolerate.
         page.inject(Fault::AddByzantine);
-        assert_eq!(Fault::AddByzantine.commands(&page.home().view), []);
+        assert_eq!(Fault::AddByzantine.commands(&page.home().view), None);
         // Whether HotStuff forks depends on the order of its leaders.
         let outcomes = if protocol == PBFT { &["is violated"][..] } else { &["is violated", "no guarantee holds"] };
         play_until(&mut page, |page| outcomes.iter().any(|text| page.home().narration().contains(text)));

@@ -79,15 +79,6 @@ pub fn is_target_checked(event: &Event) -> bool {
     target_field(event).is_some_and(|field| field.checked())
 }
 
-/// The values of the checked inputs inside the element that matches `selector`.
-#[must_use]
-pub fn checked_values(selector: &str) -> Vec<String> {
-    let selector = format!("{selector} input:checked");
-    let Some(document) = window().and_then(|window| window.document()) else { return Vec::new() };
-    let Ok(inputs) = document.query_selector_all(&selector) else { return Vec::new() };
-    (0..inputs.length()).filter_map(|index| Some(inputs.item(index)?.unchecked_into::<Field>().value())).collect()
-}
-
 /// Resets the form of the field that fired `event`, so that the field follows its `~defaultValue` again. An
 /// `accepted_text` is the default until a render changes it.
 pub fn end_edit(event: &Event, accepted_text: Option<&str>) {

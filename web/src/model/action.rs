@@ -44,6 +44,8 @@ pub enum Action {
     ToEnd,
     /// Stop or start the writes of a teaching cluster's demo client.
     ToggleDemoClient,
+    /// Inject a fault into a teaching cluster.
+    LiveFault(super::faults::Fault),
     /// Set the speed.
     Speed(Speed),
     /// Zoom or pan the timeline or the lanes.
@@ -54,10 +56,10 @@ pub enum Action {
     Menu(MenuPage),
     /// Choose the tool for clicks.
     Tool(Tool),
-    /// Toggle a node's membership in the partition being selected.
+    /// Add a node to the chosen side of a partition or the chosen victims, or remove it.
     ToggleNode(NodeId),
-    /// Partition the chosen nodes from the rest.
-    ConfirmPartition,
+    /// Partition the chosen nodes from the rest, or start the attack on them.
+    ConfirmChoice,
     /// Choose the views.
     Views(Views),
     /// Open or close the side panel.

@@ -3,6 +3,8 @@
 //! Each edit becomes a step of the scenario, and the run continues from there. Undo and redo open the scenario as it
 //! was before or after the edit.
 
+use std::collections::BTreeSet;
+
 use quorumscope_core::record::Command;
 use quorumscope_core::rules::Rule;
 use quorumscope_core::types::NodeId;
@@ -10,13 +12,14 @@ use quorumscope_core::types::NodeId;
 use super::cursor::CursorLocation;
 use super::menu::MenuPage;
 use super::playing::{OPENING_LEAD_MS, SIMULATE_AHEAD, SeekTarget};
-use super::selection::{Selection, Tool};
+use super::selection::{Selection, Tool, Views};
 use super::stepper::Stepper;
-use super::{Effect, Origin, Player};
+use super::{Effect, Notice, Origin, Player};
 use crate::document::Document;
 use crate::scenarios::{self, papers};
 use crate::scene::motion::Micros;
 use crate::source::file::Trace;
+use crate::words::attacks;
 
 /// The maximum undo depth. Each level stores a scenario.
 pub(super) const UNDO_LIMIT: usize = 200;
@@ -96,10 +99,7 @@ impl Player {
     /// Returns the selected nodes, sorted.
     #[must_use]
     pub fn selected_nodes(&self) -> Vec<NodeId> {
-        match &self.tool {
-            Tool::Partition(nodes) => nodes.iter().copied().collect(),
-            Tool::Select => Vec::from_iter(self.selection.and_then(Selection::node)),
-        }
+        self.tool.chosen_nodes().unwrap_or_else(|| Vec::from_iter(self.selection.and_then(Selection::node)))
     }
 
     /// Sets the selection. Playback pauses for a message that can be acted on, which would otherwise arrive first.
@@ -122,8 +122,15 @@ impl Player {
         }
     }
 
-    /// Sets the tool. If a partition starts with nodes already chosen, the button that confirms it gets the focus.
+    /// Sets the tool. If it starts with nodes already chosen, the button that confirms it gets the focus.
     pub(super) fn set_tool(&mut self, tool: Tool) -> Vec<Effect> {
+        if let Tool::Victims(draft) = &tool {
+            self.notice = Some(Notice { text: attacks::victim_prompt(draft), is_error: false, offers_undo: false });
+            // Only the cluster picture has nodes to choose.
+            if self.views != Views::Both {
+                self.views = Views::Ring;
+            }
+        }
         self.tool = tool;
         if self.selected_nodes().is_empty() {
             return Vec::new();
@@ -132,16 +139,30 @@ impl Player {
         vec![Effect::Focus(".deciding .primary")]
     }
 
-    pub(super) fn toggle_partition_node(&mut self, node: NodeId) {
-        if let Tool::Partition(chosen) = &mut self.tool
-            && !chosen.remove(&node)
-        {
+    pub(super) fn toggle_chosen_node(&mut self, node: NodeId) {
+        let chosen = match &mut self.tool {
+            Tool::Partition(side) => side,
+            Tool::Victims(draft) if !draft.attackers.contains(&node) => &mut draft.victims,
+            Tool::Victims(_) | Tool::Select => return,
+        };
+        if !chosen.remove(&node) {
             chosen.insert(node);
         }
     }
 
-    pub(super) fn confirm_partition(&mut self) -> Vec<Effect> {
-        let Tool::Partition(chosen) = core::mem::take(&mut self.tool) else { return Vec::new() };
+    pub(super) fn confirm_choice(&mut self) -> Vec<Effect> {
+        match core::mem::take(&mut self.tool) {
+            Tool::Select => Vec::new(),
+            Tool::Partition(side) => self.partition(&side),
+            Tool::Victims(draft) => {
+                self.notice = None;
+                let Some(command) = draft.command(&self.run().cursor.view) else { return Vec::new() };
+                self.execute(command)
+            }
+        }
+    }
+
+    fn partition(&mut self, chosen: &BTreeSet<NodeId>) -> Vec<Effect> {
         let (inside, outside): (Vec<NodeId>, Vec<NodeId>) =
             self.run().cursor.view.nodes.keys().copied().partition(|node| chosen.contains(node));
         if inside.is_empty() || outside.is_empty() {

@@ -91,6 +91,7 @@ impl Laboratory {
         match action {
             Action::Frame(elapsed_ms) => return self.play_frame(elapsed_ms, preferences),
             Action::ToggleDemoClient => self.toggle_demo_client(),
+            Action::LiveFault(fault) => return self.inject_live_fault(fault),
             Action::ToEnd if is_live => self.return_to_present(),
             Action::Search(action) => return self.on_search_action(action),
             Action::Edit(action) => self.on_edit_action(action, preferences),

@@ -7,15 +7,15 @@ use quorumscope_core::internal::small_sort;
 use quorumscope_core::record::{Command, Direction, Endpoint};
 use quorumscope_core::types::{NodeId, RecordId, TimeDelta};
 use quorumscope_figure::challenges::Move;
-use quorumscope_lab::presentation::view_model;
+use quorumscope_lab::presentation::members::MemberStatus;
 use quorumscope_lab::sim::HUNG_LATENCY;
 use quorumscope_lab::view::{Liveness, MessageView, NodeView, View};
 
 use super::challenge::{ChallengeAction, Game};
 use super::selection::{Selection, Tool};
-use super::{Action, Model, Screen};
+use super::{Action, Model, Notice, Screen, attacks};
 use crate::scene::ring::{groups, is_cut};
-use crate::words::act;
+use crate::words::{self, act};
 
 #[path = "menu_hard.rs"]
 mod hard;
@@ -38,8 +38,8 @@ pub enum MenuPage {
     Links,
     /// The messages in flight from or to the node, to select one.
     Messages,
-    /// The form that makes the node Byzantine.
-    Attacks,
+    /// The page of attacks with this 0-based number.
+    Attacks(u8),
 }
 
 /// One button of the menu.
@@ -49,6 +49,8 @@ pub struct MenuItem {
     pub id: &'static str,
     /// The button's text.
     pub label: String,
+    /// The button's tooltip, or an empty string.
+    pub description: &'static str,
     /// The action that the button dispatches.
     pub action: Action,
 }
@@ -64,8 +66,8 @@ pub struct Menu {
     pub items: Vec<MenuItem>,
 }
 
-fn action_item(id: &'static str, label: &str, action: Action) -> MenuItem {
-    MenuItem { id, label: label.into(), action }
+pub(super) fn action_item(id: &'static str, label: &str, action: Action) -> MenuItem {
+    MenuItem { id, label: label.into(), description: "", action }
 }
 
 fn command_item(id: &'static str, label: &str, command: Command) -> MenuItem {
@@ -149,7 +151,7 @@ impl Model {
                     items.push(action_item("menu-message", &act::message_label(message), select));
                 }
             }
-            MenuPage::Attacks => {}
+            MenuPage::Attacks(number) => items.append(&mut attacks::page_items(view, id, number)),
         }
         items
     }
@@ -180,9 +182,15 @@ impl Model {
                 Action::Tool(Tool::Partition(small_sort::set([id]))),
             ));
         }
-        if capabilities.is_replayable && capabilities.crash && !view_model::available_attacks(view).is_empty() {
+        if capabilities.is_replayable && capabilities.crash && view.is_bft() {
             let label = if node.is_byzantine { act::CHANGE_ATTACK } else { act::MAKE_BYZANTINE };
-            items.push(action_item("menu-attacks", label, Action::Menu(MenuPage::Attacks)));
+            let action = if view.member_status(id) == MemberStatus::Standby {
+                let text = words::attacks::NEEDS_VOTER.into();
+                Action::Notice(Some(Notice { text, is_error: false, offers_undo: false }))
+            } else {
+                Action::Menu(MenuPage::Attacks(0))
+            };
+            items.push(action_item("menu-attacks", label, action));
         }
 
         if items.is_empty() {

@@ -1,9 +1,11 @@
 //! Tests of the menu's actions, with the real engine.
 
 use quorumscope_figure::challenges::by_id;
+use quorumscope_lab::adversary::Attack;
 
 use super::*;
 use crate::model::Origin;
+use crate::model::selection::Views;
 use crate::model::tests::Page;
 use crate::scene::motion::{Micros, Pace, progress};
 use crate::source::Capabilities;
@@ -39,6 +41,52 @@ fn item_ids(page: &Page) -> Vec<&'static str> {
 fn click_item(page: &mut Page, id: &str) {
     let item = menu_items(page).into_iter().find(|item| item.id == id).expect(id);
     page.dispatch(item.action);
+}
+
+#[test]
+fn attack_pages_start_every_attack() {
+    for protocol in ["pbft", "hotstuff", "hybrid"] {
+        let (mut page, _) = open_at_first_message(protocol);
+        page.dispatch(Action::Select(Some(Selection::Node(NODE))));
+        click_item(&mut page, "menu-attacks");
+        let labels: Vec<String> = menu_items(&page).into_iter().map(|item| item.label).collect();
+        assert_eq!(labels[1..5], ["Propose two values", "Stay silent", "Forge a vote", "Lie to the client"]);
+
+        let mut attack_items = menu_items(&page);
+        while item_ids(&page).contains(&"menu-more-attacks") {
+            click_item(&mut page, "menu-more-attacks");
+            attack_items.extend(menu_items(&page));
+        }
+        attack_items.retain(|item| item.id == "menu-attack");
+        let protocol_name = page.model.run().cursor.view.protocol_name();
+        assert_eq!(attack_items.len(), Attack::applicable_to(protocol_name).count(), "{protocol}");
+
+        for item in attack_items {
+            page.dispatch(item.action);
+            page.dispatch(Action::ConfirmChoice);
+            assert!(page.model.run().cursor.view.nodes[&NODE].is_byzantine, "{protocol}: {}", item.label);
+            page.dispatch(Action::Undo);
+        }
+    }
+}
+
+#[test]
+fn victims_are_chosen_in_the_picture() {
+    let (mut page, _) = open_at_first_message("pbft");
+    page.dispatch(Action::Views(Views::Round));
+    page.dispatch(Action::Select(Some(Selection::Node(NODE))));
+    click_item(&mut page, "menu-attacks");
+    click_item(&mut page, "menu-attack");
+    assert!(page.model.shows_cluster() && menu_items(&page).is_empty());
+
+    // The attacker cannot be its own victim.
+    for node in [NODE, NodeId(3)] {
+        page.dispatch(Action::ToggleNode(node));
+    }
+    assert_eq!(page.model.player().selected_nodes(), [NodeId(3), NodeId(4)]);
+    page.dispatch(Action::ConfirmChoice);
+    let scenario = page.model.run().scenario.parsed().expect("the scenario is valid").to_toml();
+    assert!(scenario.contains(r#"as = ["equivocate"], against = ["n3", "n4"]"#), "{scenario}");
 }
 
 #[test]

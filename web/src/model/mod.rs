@@ -11,6 +11,7 @@ use crate::scene::motion::{Micros, Pace};
 use crate::source::{Capabilities, Response};
 
 mod action;
+pub mod attacks;
 pub mod breaking;
 mod captions;
 pub mod challenge;
@@ -23,6 +24,7 @@ mod edits;
 pub mod event_list;
 pub mod extensions;
 mod failures;
+pub mod faults;
 pub mod guide;
 pub mod hint;
 pub mod home;

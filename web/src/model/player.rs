@@ -146,8 +146,8 @@ impl Player {
             Action::Select(selection) => self.select(selection),
             Action::Menu(page) => self.open_menu_page(page),
             Action::Tool(tool) => return self.set_tool(tool),
-            Action::ToggleNode(node) => self.toggle_partition_node(node),
-            Action::ConfirmPartition => return self.confirm_partition(),
+            Action::ToggleNode(node) => self.toggle_chosen_node(node),
+            Action::ConfirmChoice => return self.confirm_choice(),
             Action::Views(views) => {
                 self.views = views;
                 return self.prefetch_round();
@@ -174,6 +174,7 @@ impl Player {
             // These belong to another screen.
             Action::Frame(_)
             | Action::ToggleDemoClient
+            | Action::LiveFault(_)
             | Action::Search(_)
             | Action::Edit(_)
             | Action::RunAgain

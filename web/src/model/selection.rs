@@ -6,6 +6,8 @@ use quorumscope_core::types::NodeId;
 pub use quorumscope_figure::shape::Selection;
 use strum::{EnumString, IntoStaticStr};
 
+use super::attacks::AttackDraft;
+
 /// The effect of a click on the stage.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum Tool {
@@ -14,6 +16,21 @@ pub enum Tool {
     Select,
     /// Chooses the nodes of one side of a partition.
     Partition(BTreeSet<NodeId>),
+    /// Chooses the victims of an attack.
+    Victims(AttackDraft),
+}
+
+impl Tool {
+    /// The nodes chosen so far, or `None` if the tool does not choose nodes.
+    #[must_use]
+    pub fn chosen_nodes(&self) -> Option<Vec<NodeId>> {
+        match self {
+            Self::Select => None,
+            Self::Partition(nodes) | Self::Victims(AttackDraft { victims: nodes, .. }) => {
+                Some(nodes.iter().copied().collect())
+            }
+        }
+    }
 }
 
 /// The views on the stage.

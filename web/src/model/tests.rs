@@ -191,7 +191,7 @@ fn partition_tool_splits_and_heals() {
     page.dispatch(Action::Tool(Tool::Partition(std::collections::BTreeSet::new())));
     page.dispatch(Action::ToggleNode(NodeId(1)));
     page.dispatch(Action::ToggleNode(NodeId(2)));
-    page.dispatch(Action::ConfirmPartition);
+    page.dispatch(Action::ConfirmChoice);
     assert_eq!(crate::scene::ring::groups(&page.model.run().cursor.view).len(), 2);
     page.dispatch(Action::Execute(Command::Heal));
     assert_eq!(crate::scene::ring::groups(&page.model.run().cursor.view).len(), 1);

@@ -184,14 +184,7 @@ fn node_details(id: NodeId, props: &Props) -> Html {
 
 /// Describes a Byzantine node's current attacks and when they began.
 fn attack_rows(attack_state: &AttackState, props: &Props) -> Html {
-    let catalogue = view_model::available_attacks(&props.view);
-    let description = |command: &String| {
-        let name = Attack::from_command(command).map(Attack::name);
-        match catalogue.iter().find(|(attack, _)| Some(*attack) == name) {
-            Some((_, text)) => (*text).into(),
-            None => String::new(),
-        }
-    };
+    let description = |command: &String| Attack::from_command(command).map_or("", view_model::attack_description);
     html! {
         <span data-testid="lies">
             <b>{ words::inspector::attack_period(attack_state.since, attack_state.at) }</b>

@@ -1,10 +1,10 @@
-//! The line below a live cluster that states the view's speed, with the switch of the demo client.
+//! The line below a live cluster that states the view's speed, with the controls of a teaching cluster.
 
 use yew::prelude::*;
 
 use super::click_handler;
 use crate::model::Action;
-use crate::model::live::{LiveStatus, Pacing};
+use crate::model::live::{FaultButton, LiveStatus, Pacing};
 use crate::words::live as words;
 
 /// Renders the line.
@@ -17,7 +17,15 @@ pub fn live_status((status, on_action): &(LiveStatus, Callback<Action>)) -> Html
         Some(Pacing::RealTime) => (words::REAL_TIME, None),
         None => (words::RECORDING, None),
     };
+    // A disabled button would lose the focus, so a button that cannot act right now only says so.
+    let fault_button = |button: &FaultButton| {
+        html! {
+            <button data-testid={button.id} aria-disabled={(!button.is_enabled).to_string()}
+                onclick={click_handler(on_action, Action::LiveFault(button.fault))}>{ &button.label }</button>
+        }
+    };
     html! {
+        <>
         <div class={classes!("live-status", episode.is_some().then_some("slow"))}>
             <b data-testid="playback">{ speed }</b>
             <p>
@@ -30,5 +38,9 @@ pub fn live_status((status, on_action): &(LiveStatus, Callback<Action>)) -> Html
                 </button>
             }
         </div>
+        if !status.fault_buttons.is_empty() {
+            <div class="live-faults">{ for status.fault_buttons.iter().map(fault_button) }</div>
+        }
+        </>
     }
 }

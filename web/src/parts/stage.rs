@@ -39,7 +39,7 @@ use crate::scene::motion::{Micros, Pace, fade};
 use crate::scene::{ring, table};
 use crate::shared::Shared;
 use crate::source::Capabilities;
-use crate::words::{act, hints, regions, stage as words};
+use crate::words::{act, attacks, hints, regions, stage as words};
 
 /// The props of the stage.
 #[derive(Properties, PartialEq)]
@@ -115,8 +115,8 @@ pub fn Stage(props: &Props) -> Html {
         (selection_callback(&on_action), on_action)
     });
     let (on_select, on_action) = &*callbacks;
-    let is_choosing = matches!(tool, Tool::Partition(_));
-    let (on_down, on_move, on_up) = lasso_handlers(&lasso, is_choosing, &cluster, on_action);
+    let is_choosing = *tool != Tool::Select;
+    let (on_down, on_move, on_up) = lasso_handlers(&lasso, matches!(tool, Tool::Partition(_)), &cluster, on_action);
     let deselect = if is_choosing { None } else { Some(click_handler(on_action, Action::Select(None))) };
 
     let static_props = || StaticLayerProps {
@@ -168,7 +168,7 @@ pub fn Stage(props: &Props) -> Html {
 fn action_menu(props: &Props, cluster: &ClusterPicture, traffic: &[Shape], scroller: Option<&NodeRef>) -> Option<Html> {
     /// The width of a thin scroll bar, in pixels.
     const SCROLL_BAR: f64 = 10.0;
-    let Props { view, insight, space, on_action, .. } = props;
+    let Props { space, on_action, .. } = props;
     let menu = props.menu.clone()?;
     let mut visible = Bounds::new(Point::default(), space.size.width, space.size.height);
     if let Some(element) = scroller.and_then(NodeRef::cast::<web_sys::Element>) {
@@ -184,7 +184,7 @@ fn action_menu(props: &Props, cluster: &ClusterPicture, traffic: &[Shape], scrol
     if cluster.details.entries {
         surroundings.shapes.extend_from_slice(cluster.routes.labels());
     }
-    Some(memoized(menu::Props::new(menu, Some(surroundings), view, insight, on_action), menu::menu))
+    Some(memoized(menu::Props { menu, surroundings: Some(surroundings), on_action: on_action.clone() }, menu::menu))
 }
 
 type PointerHandler = Callback<PointerEvent>;
@@ -256,9 +256,9 @@ fn node_layer(StaticLayerProps { cluster, view, selection, tool, on_action, .. }
     let shapes = |chosen| {
         cluster.nodes(&Highlights { selection: *selection, chosen, term: Some(glossary::era_tooltip_ids(view.term_noun())) })
     };
-    match tool {
-        Tool::Partition(chosen) => partition_canvas(shapes(chosen.iter().copied().collect()), on_action),
-        Tool::Select => memoized_canvas(shapes(Vec::new()), on_action),
+    match tool.chosen_nodes() {
+        Some(chosen) => partition_canvas(shapes(chosen), on_action),
+        None => memoized_canvas(shapes(Vec::new()), on_action),
     }
 }
 
@@ -376,8 +376,8 @@ fn render_legend(
 
 #[derive(PartialEq)]
 struct ToolsProps {
-    tool: Tool,
-    node_count: usize,
+    /// The label of the button that confirms the chosen nodes, and whether it is enabled.
+    confirmation: Option<(String, bool)>,
     is_cut: bool,
     capabilities: Capabilities,
     can_undo: bool,
@@ -386,11 +386,14 @@ struct ToolsProps {
 }
 
 fn tools_props(Props { view, tool, capabilities, can_undo, can_redo, on_action, .. }: &Props) -> ToolsProps {
-    let node_count = view.nodes.len();
+    let confirmation = match tool {
+        Tool::Select => None,
+        Tool::Partition(side) => Some((words::partition_button_label(side), (1..view.nodes.len()).contains(&side.len()))),
+        Tool::Victims(draft) => Some((attacks::confirm_label(draft), draft.command(view).is_some())),
+    };
     let is_cut = !view.cut.is_empty();
     ToolsProps {
-        tool: tool.clone(),
-        node_count,
+        confirmation,
         is_cut,
         capabilities: *capabilities,
         can_undo: *can_undo,
@@ -402,11 +405,11 @@ fn tools_props(Props { view, tool, capabilities, can_undo, can_redo, on_action, 
 /// The tools that act on the whole run. Each appears only while it applies.
 fn tool_buttons(props: &ToolsProps) -> Html {
     let on_click = |action: Action| click_handler(&props.on_action, action);
-    if let Tool::Partition(chosen) = &props.tool {
+    if let Some((label, is_enabled)) = &props.confirmation {
         return html! {
             <div class="tools deciding">
-                <button class="primary" data-testid="split" disabled={chosen.is_empty() || chosen.len() >= props.node_count} onclick={on_click(Action::ConfirmPartition)}>
-                    { words::partition_button_label(chosen) }
+                <button class="primary" data-testid="split" disabled={!is_enabled} onclick={on_click(Action::ConfirmChoice)}>
+                    { label }
                 </button>
                 <button data-testid="cancel" onclick={on_click(Action::Tool(Tool::Select))}>{ act::CANCEL }</button>
             </div>

@@ -56,19 +56,6 @@ pub mod act {
     pub const MAKE_BYZANTINE: &str = "Make Byzantine";
     /// Opens the attack menu for a node that is already Byzantine.
     pub const CHANGE_ATTACK: &str = "Change attack";
-    /// Hint in the attack menu.
-    pub const ATTACK_HINT: &str = "The node is Byzantine from now on. It can sign with the keys of all Byzantine nodes. If you select no target, the seed picks the targets. With more Byzantine nodes than the protocol tolerates, agreement may fail.";
-    /// Replaces the attack menu for a non-voter.
-    pub const ATTACK_NEEDS_VOTER: &str = "Only a voter can be Byzantine: make this node a voter first.";
-    /// Prefix of an attack's target list.
-    pub const AGAINST: &str = "against ";
-
-    /// The accessible name of an attack's target list.
-    #[must_use]
-    pub fn target_list_label(attack: &str) -> String {
-        format!("{attack}: {AGAINST}")
-    }
-
     /// Button that pauses a node.
     pub const PAUSE: &str = "Pause";
     /// Button that resumes a paused node.
@@ -206,19 +193,6 @@ pub mod act {
 
     /// Shown while the key field is empty.
     pub const NO_KEY: &str = "Enter a key first.";
-
-    /// Button that makes a node collude with the existing Byzantine nodes.
-    #[must_use]
-    pub fn collude_label(others: &[NodeId]) -> String {
-        let names = crate::words::join_names(others, ", ");
-        format!("with {names}")
-    }
-
-    /// The accessible name of the `collude_label` button.
-    #[must_use]
-    pub fn collude_accessible_label(attack: &str, others: &[NodeId]) -> String {
-        format!("{attack} {}", collude_label(others))
-    }
 
     /// Names the selected node as the target of a proposal.
     #[must_use]

@@ -17,10 +17,10 @@ pub const CUT: &str = "Cut the network";
 pub const HEAL: &str = "Heal the network";
 /// Button that restarts all stopped nodes.
 pub const RESTART: &str = "Restart all";
-/// Button that makes a node Byzantine.
-pub const MAKE_BYZANTINE: &str = "Make a server lie";
-/// Button that makes a second node Byzantine.
-pub const MAKE_SECOND_BYZANTINE: &str = "Make another lie";
+/// Button that crashes a node until it needs a snapshot.
+pub const LEAVE_BEHIND: &str = "Leave a server behind";
+/// Button that starts a new run without faults.
+pub const START_OVER: &str = "Start over";
 /// Notice that an old run has been replaced.
 pub const RUN_REPLACED: &str = "A new run has started, to free memory. Any faults remain.";
 /// Accessible name of the protocol buttons.
@@ -64,6 +64,14 @@ pub fn crash_leader_label(view: &View) -> String {
     format!("Crash the {}", leader_title(view))
 }
 
+/// The button that makes one more node Byzantine.
+pub fn lie_label(view: &View) -> String {
+    if view.nodes.values().any(|node| node.is_byzantine) {
+        return "Make a second server lie".into();
+    }
+    if view.presentation().rotates_leaders { "Make a server lie".into() } else { format!("Make the {} lie", leader_title(view)) }
+}
+
 /// The counts of acknowledged writes and of failed safety checks.
 pub fn score_line(committed: u64, violations: usize) -> String {
     let plural = |count: u64| if count == 1 { "" } else { "s" };
@@ -86,7 +94,7 @@ pub fn property_violated(property: &str) -> String {
 
 /// Narrates the start of an attack.
 pub fn attack_started(node: NodeId, victim: NodeId) -> String {
-    format!("{node} now lies: it sends clients false replies, and runs a second copy of itself for {victim}.")
+    format!("{node} now lies: it will propose one request to {victim}, and another to the rest.")
 }
 
 /// Warns that more nodes are Byzantine than the protocol tolerates.

@@ -5,6 +5,7 @@
 //! (`presentation::view_model`, `presentation::explanation`). A lesson's text is in its own file (`lessons`).
 
 mod actions;
+pub mod attacks;
 mod bar_and_help;
 pub mod captions;
 pub mod challenge;

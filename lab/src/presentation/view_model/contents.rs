@@ -60,6 +60,8 @@ pub struct MessageLabel {
     pub values: Vec<ShownValue>,
     /// The number of further values.
     pub more: usize,
+    /// Whether the message is known to be a lie.
+    pub is_false: bool,
 }
 
 impl MessageLabel {
@@ -109,6 +111,9 @@ pub fn message_label(view: &View, message: &MessageView, display: &MessageDispla
             }],
             ..MessageLabel::named("request")
         },
+        Content::Response { .. } if view.is_false_reply(message) => {
+            MessageLabel { is_false: true, ..MessageLabel::named("false reply") }
+        }
         Content::Response { number, outcome } => {
             let operations = client_at(message.to).and_then(|client| Some(&view.clients.get(&client)?.operations));
             let request =

@@ -40,7 +40,7 @@ pub use entries::{EntryClass, EntryDisplay, entry_display};
 pub use kinds::{ChunkRange, Glyph, MessageDisplay, MessageKind, MessageStyle, Shape};
 pub use messages::message_display;
 pub use nodes::{
-    ByzantineVoters, RingStyle, RoleDisplay, available_attacks, bare_role, byzantine_voters, member_status_label,
+    ByzantineVoters, RingStyle, RoleDisplay, attack_description, bare_role, byzantine_voters, member_status_label,
     membership_label, possible_victims, role_display, short_role, status_label, targeted_endpoints, term_label,
     timer_label, with_byzantine_remarks,
 };

@@ -134,18 +134,14 @@ pub fn with_byzantine_remarks(role_label: &str, is_byzantine: bool, is_convicted
     label
 }
 
-/// The Byzantine attacks available in this run, as pairs of command name and description. Empty for crash-tolerant
-/// protocols.
+/// Describes what a node does under `attack`, as a clause.
 #[must_use]
-pub fn available_attacks(view: &View) -> Vec<(&'static str, &'static str)> {
-    Attack::applicable_to(view.protocol_name()).map(|attack| (attack.name(), attack_label(attack))).collect()
-}
-
-fn attack_label(attack: Attack) -> &'static str {
+pub fn attack_description(attack: Attack) -> &'static str {
     match attack {
         Attack::Twins => {
             "it runs as two copies with one key, each talking to one side, so it equivocates on everything"
         }
+        Attack::Equivocate => "whenever it leads, it proposes two different requests at one position",
         Attack::Withhold => "it sends nothing to some nodes",
         Attack::Delay => "it delays its messages",
         Attack::Replay => "it replays old messages",

@@ -126,7 +126,7 @@ fn colluding_twins(byzantine: &[NodeId], honest: &[NodeId]) -> Vec<Step> {
 }
 
 fn draw_attacks(scenario: &Scenario, rng: &mut Rng) -> Vec<Attack> {
-    let mut available: Vec<Attack> = Attack::applicable_to(scenario.protocol).collect();
+    let mut available: Vec<Attack> = Attack::generated_for(scenario.protocol).collect();
     let mut attacks = Vec::new();
     for _ in 0..1 + rng.below(MAX_ATTACKS) {
         if !available.is_empty() {

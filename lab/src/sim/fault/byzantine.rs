@@ -83,7 +83,11 @@ impl<P: SimProtocol> World<P> {
         let node = &mut self.nodes[index];
         let keeps_adversary = node.adversary.as_mut().is_some_and(|adversary| adversary.adopt_plan(plan));
         if !keeps_adversary {
-            node.adversary = Some(Box::new(ByzantineNode::new(Arc::clone(plan), id, rng)));
+            let mut adversary = Box::new(ByzantineNode::new(Arc::clone(plan), id, rng));
+            if let Some(previous) = node.adversary.take() {
+                adversary.equivocator = previous.equivocator;
+            }
+            node.adversary = Some(adversary);
             self.coverage.byzantine_nodes += 1;
         }
         let is_started = matches!(node.liveness, Liveness::Up | Liveness::Paused);

@@ -132,7 +132,7 @@ fn table(protocol: ProtocolName, runs: u64) {
     println!("\n{}, {runs} runs of each attack\n", protocol.name());
     println!("| attack | lied | sign | evidence | convicted |{levels} served at the end | safe |");
     println!("| --- | ---: | ---: | ---: | ---: |{} ---: | ---: |", " ---: |".repeat(if is_hybrid { 5 } else { 0 }));
-    for attack_kind in Attack::applicable_to(protocol) {
+    for attack_kind in Attack::generated_for(protocol) {
         let all: Vec<Outcome> = (0..runs).map(|seed| attack(protocol, attack_kind, seed)).collect();
         let mut cells = vec![
             row_label(protocol, attack_kind),

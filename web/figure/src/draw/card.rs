@@ -11,15 +11,14 @@ use quorumscope_lab::presentation::view_model::{
 };
 use quorumscope_lab::view::{MessageView, View};
 
-use super::cell::{CELL_HEIGHT, CellStyle, EntryStage, TWO_LINE_HEIGHT, carried_snapshot};
+use super::cell::{CELL_HEIGHT, CellStyle, EntryStage};
 use super::cluster::Details;
 use super::message::{self, SYMBOL_RADIUS};
-use super::text_fit::first_fit;
-use super::wording;
+use super::snapshot_card;
 use crate::scene::geometry::{Lane, Point};
 use crate::scene::layout::{Layout, MAX_RING_NODES};
 use crate::scene::route::Routes;
-use crate::shape::colour::{BACKGROUND, SOFT};
+use crate::shape::colour::{BACKGROUND, BAD, SOFT};
 use crate::shape::{Bounds, Colour, Shape, bounding_box, fill, font};
 
 /// The maximum number of messages drawn. Any more would only overlap.
@@ -74,8 +73,11 @@ pub(super) fn draw_messages(view: &View, layout: &Layout, routes: &Routes, detai
             continue;
         }
         let Some(lane) = routes.between(layout, message.from, message.to) else { continue };
-        let display = view_model::message_display(&message.content);
+        let mut display = view_model::message_display(&message.content);
         let label = view_model::message_label(view, message, &display);
+        if label.is_false {
+            display.glyph = Some(Glyph::Minus);
+        }
         if details.heartbeats || !label.name.is_empty() {
             messages.push(InFlight { key: *key, message, lane, display, label });
         }
@@ -118,7 +120,7 @@ fn draw_card(
     is_named: bool,
 ) -> Card {
     let InFlight { key, message, lane, display, label } = in_flight;
-    let colour = details.colour(view, display.term);
+    let colour = if label.is_false { BAD } else { details.colour(view, display.term) };
     let node_scale = (layout.radius / 33.0).clamp(0.62, 1.0);
     let font_scale = (layout.space.font_size / 12.0).clamp(1.0, 1.35);
     let scale = node_scale * font_scale;
@@ -165,7 +167,7 @@ fn draw_card(
     };
     let style = CellStyle { term_word: details.terms.then(|| view.term_noun()), font_size };
     if display.snapshot.is_some() {
-        let (block, size) = draw_snapshot(view, message, display, style);
+        let (block, size) = snapshot_card::draw(view, message, display, style);
         let mut shapes = vec![block];
         if is_named {
             shapes.push(caption(&label.name, size));
@@ -277,21 +279,4 @@ fn draw_values(label: &MessageLabel, style: CellStyle, lane_length: f64) -> (Vec
         width += width_of(&overflow) + 2.0;
     }
     (vec![Shape::placed(Point::new(1.0 - width / 2.0, -height / 2.0), 1.0, cells)], (width - 2.0, height))
-}
-
-/// Draws the snapshot that a message carries, and returns its size.
-fn draw_snapshot(
-    view: &View,
-    message: &MessageView,
-    display: &MessageDisplay,
-    style: CellStyle,
-) -> (Shape, (f64, f64)) {
-    let (title, contents) = carried_snapshot(view, message, display);
-    let bold = font(SOFT, style.font_size).bold();
-    let state =
-        contents.map(|contents| first_fit(wording::snapshot_states(contents), bold, style.font_size * MAX_TEXT_WIDTH));
-    let height = style.font_size * if state.is_some() { TWO_LINE_HEIGHT } else { CELL_HEIGHT };
-    let width = bold.width(&state.unwrap_or_default()).max(font(SOFT, style.font_size).width(title)) + style.font_size;
-    let block = (Point::new(-width / 2.0, -height / 2.0), (width, height));
-    (style.draw_snapshot(&[title.into()], contents, block), (width, height))
 }

@@ -4,6 +4,7 @@
 //! committed, and then solid. A cell that is high enough has two lines.
 
 use quorumscope_core::record::Endpoint;
+use quorumscope_core::types::LogIndex;
 use quorumscope_lab::presentation::snapshots::SnapshotContents;
 use quorumscope_lab::presentation::view_model::{MessageDisplay, ShownValue};
 use quorumscope_lab::view::{MessageView, View};
@@ -143,6 +144,17 @@ impl CellStyle {
             shapes.push(centred_text(middle.moved(indent / 2.0, 0.0), state, state_font));
         }
         Shape::group(shapes).test("snapshot-block")
+    }
+
+    /// Draws a snapshot that ends at `last_index` in a cell with one line: `1–16: x=6 y=7`.
+    pub fn draw_snapshot_line(self, last_index: LogIndex, contents: Option<&SnapshotContents>, rect: CellRect) -> Shape {
+        let (corner, (width, height)) = rect;
+        let max_width = width - PADDING * self.font_size;
+        let bold_font = font(BACKGROUND, self.font_size).bold();
+        let smallest_font = Font { size: (self.font_size * TERM_SCALE).max(MIN_FONT_SIZE), ..bold_font };
+        let text = first_fit(wording::snapshot_lines(last_index, contents), smallest_font, max_width);
+        let line = fitted_text(corner.moved(width / 2.0, height / 2.0), &text, bold_font, max_width);
+        Shape::group(vec![cell_box(rect, fill(SOFT).stroke(BACKGROUND, 1.0)), line]).test("snapshot-block")
     }
 
     /// The term in a long and a short form: `term 3` and `t3`.

@@ -12,7 +12,7 @@ use super::card::Card;
 pub use super::details::Details;
 use super::labels::{LabelContent, NodeLabel};
 use super::log_tail::LogTailRows;
-use super::{card, client, failure, labels, node, node_set, violation};
+use super::{card, client, faces, failure, labels, node, node_set, violation};
 use crate::scene::geometry::Point;
 use crate::scene::glyph;
 use crate::scene::layout::{Layout, PartitionSide};
@@ -102,6 +102,7 @@ impl ClusterPicture {
         }
 
         let PlacedLabels { labels, requests, mut occupancy } = placed;
+        let faces = faces::draw(view, &layout, details, &mut occupancy);
         let violation = violation::draw(view, &layout, details, stale.as_ref(), &mut occupancy);
         let sets =
             if details.quorums { node_set::draw(view, &layout, details, &mut occupancy) } else { Layers::default() };
@@ -115,7 +116,7 @@ impl ClusterPicture {
             quorum_checks: layout.sides.iter().map(|side| sides::check_quorum(view, &side.nodes, weakened)).collect(),
             has_captions: details.commits || !weakened,
             below: [sets.below, failures.below, violation.below].concat(),
-            above: [requests, sets.above, failures.above, violation.above].concat(),
+            above: [requests, faces, sets.above, failures.above, violation.above].concat(),
             layout,
             details,
             occupancy,

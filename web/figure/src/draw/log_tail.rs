@@ -2,7 +2,8 @@
 //!
 //! A row always has its node's last entry. Empty cells after it show that another log is longer.
 
-use quorumscope_core::types::NodeId;
+use quorumscope_core::types::{LogIndex, NodeId};
+use quorumscope_lab::presentation::equivocation::Equivocation;
 use quorumscope_lab::presentation::snapshots::SnapshotContents;
 use quorumscope_lab::presentation::view_model::{self, ConflictSide, LogSlot, ShownValue};
 use quorumscope_lab::view::View;
@@ -12,7 +13,7 @@ use super::cluster::Details;
 use super::{failure, wording};
 use crate::scene::geometry::Point;
 use crate::scene::ring::find_conflict;
-use crate::shape::colour::{CONFLICT, LINE, SOFT};
+use crate::shape::colour::{BAD, CONFLICT, LINE, SOFT};
 use crate::shape::{Colour, Shape, font, stroke};
 
 /// The maximum number of cells in a row.
@@ -32,6 +33,10 @@ struct LogTail {
     slots: Vec<LogSlot>,
     /// The state in the node's snapshot, if it is known.
     snapshot: Option<SnapshotContents>,
+    /// The last entry that the node's snapshot covers.
+    snapshot_index: LogIndex,
+    /// The label of the value that a Byzantine node has told this node, and not the majority.
+    rival_label: Option<String>,
 }
 
 /// The rows of all nodes.
@@ -86,7 +91,15 @@ impl LogTailRows {
 
         let mut rows = Vec::new();
         for ((id, slots), node) in tails.into_iter().zip(view.nodes.values()) {
-            rows.push(LogTail { node: id, slots, snapshot: view.snapshots.contents_at_node(node).cloned() });
+            // A live node may report only the end of a long log, without the snapshot before it.
+            let meta = node.snapshot.as_ref().filter(|meta| meta.index >= node.base.index);
+            rows.push(LogTail {
+                node: id,
+                slots,
+                snapshot: meta.and_then(|meta| view.snapshots.contents(meta.digest)).cloned(),
+                snapshot_index: meta.map_or(node.base.index, |meta| meta.index),
+                rival_label: rival_label(view, id),
+            });
         }
         Self { rows, column_widths, term_word, conflict, highlighted, lagging }
     }
@@ -118,8 +131,10 @@ impl LogTailRows {
             cells.push(match &slot_run[0] {
                 LogSlot::Empty => cell_box(rect, stroke(LINE, 1.2)),
                 LogSlot::Compacted => {
-                    let titles = [wording::SNAPSHOT.into()];
-                    style.draw_snapshot(&titles, row.snapshot.as_ref(), rect).title(wording::SNAPSHOT)
+                    style.draw_snapshot_line(row.snapshot_index, row.snapshot.as_ref(), rect).title(wording::SNAPSHOT)
+                }
+                LogSlot::Accepted(value) if row.rival_label.as_ref() == Some(&value.label) => {
+                    style.draw_coloured_entry(BAD, value, EntryStage::Uncommitted, rect)
                 }
                 LogSlot::Accepted(value) => style.draw_entry(value, EntryStage::Uncommitted, rect),
                 LogSlot::Committed(value) => {
@@ -157,6 +172,19 @@ impl LogTailRows {
         }
         term_colour(value)
     }
+}
+
+/// The label of the second face of a Byzantine node, if `recipient` has been shown only that face.
+fn rival_label(view: &View, recipient: NodeId) -> Option<String> {
+    for id in view.nodes.keys() {
+        if let Some(Equivocation { faces: [first, second], .. }) = view.equivocation(*id)
+            && second.recipients.contains(&recipient)
+            && !first.recipients.contains(&recipient)
+        {
+            return Some(second.label);
+        }
+    }
+    None
 }
 
 fn find_conflict_column(view: &View, tails: &[(NodeId, Vec<LogSlot>)]) -> Option<(usize, [ShownValue; 2])> {

@@ -14,6 +14,7 @@ mod client;
 pub mod cluster;
 mod compared;
 mod details;
+mod faces;
 pub mod failure;
 mod film;
 mod labels;
@@ -28,6 +29,7 @@ mod ring;
 pub mod round;
 #[cfg(test)]
 mod round_tests;
+mod snapshot_card;
 mod svg;
 pub mod tab;
 mod tally;

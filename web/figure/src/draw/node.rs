@@ -67,7 +67,8 @@ pub(super) fn draw(
         body = body.with("aria-describedby", definition);
     }
 
-    let mut contents = draw_interior(shape, ring, colour, radius, layout, details, highlights);
+    let mut contents = Vec::from_iter(shape.second_face_side.map(|side| draw_second_face(side, ring, radius)));
+    contents.extend(draw_interior(shape, ring, colour, radius, layout, details, highlights));
     contents.extend(draw_icons(shape, colour, full_radius, details));
     contents.extend_from_slice(label);
     let background = Shape::circle(CENTER, radius, fill(BACKGROUND));
@@ -97,6 +98,15 @@ pub(super) fn timer(center: Point, node_radius: f64, colour: Colour, remaining: 
     let circle = Shape::circle(CENTER, radius, paint.dashed(circumference, circumference + 8.0));
     let timer = Shape::rotated(center, -90.0, vec![circle]).class("timer");
     timer.with_motion(Motion::DashOffset(circumference * (1.0 - remaining))).on_layer(Layer::Background)
+}
+
+/// Paints the half of an equivocating node red that is on this `side`: -1 for left, and 1 for right.
+fn draw_second_face(side: f64, ring: RingStyle, radius: f64) -> Shape {
+    let top = Point::new(0.0, -radius);
+    let bottom = Point::new(0.0, radius);
+    let (start, end) = if side < 0.0 { (bottom, top) } else { (top, bottom) };
+    let paint = if ring == RingStyle::Crowned { fill(BAD).stroke(BAD, 3.0) } else { tint(BAD, 0.16).stroke(BAD, 2.4) };
+    Shape::path(format!("M{start}A{} 0 0 1 {end}", Point::new(radius, radius)), paint).class("second-face")
 }
 
 fn outline_paint(ring: RingStyle, membership: MemberStatus, colour: Colour) -> Paint {

@@ -22,6 +22,7 @@ pub(super) const COMMIT_INDEX: &str = "commitIndex";
 pub(super) const SNAPSHOT: &str = "snapshot";
 pub(super) const RETAINED: &str = "also in the snapshot";
 pub(super) const SNAPSHOT_PART: &str = "part of snapshot";
+pub(super) const SIGNED_BY: &str = "signed by";
 pub(super) const RETRY_REMARK: &str = ", repeats an earlier entry";
 pub(super) const BYZANTINE: &str = "Byzantine";
 pub(super) const NOT_ON_DISK: &str = "not on disk";
@@ -259,6 +260,35 @@ fn entries_up_to(last: LogIndex) -> String {
 /// The entries that a snapshot covers, from the longest form to the shortest.
 pub(super) fn snapshot_titles(last_index: LogIndex) -> [String; 3] {
     [format!("snapshot 1–{}", last_index.0), SNAPSHOT.into(), format!("1–{}", last_index.0)]
+}
+
+/// The name of a snapshot or of a part of it, with the entries that it covers: `snapshot 1–16`.
+pub(super) fn covering(name: &str, last_index: LogIndex) -> String {
+    format!("{name} 1–{}", last_index.0)
+}
+
+/// A snapshot on one line, from the longest form to the shortest: `1–16: x=6 y=7`, `1–16: x=6 (+1)`, `1–16`.
+pub(super) fn snapshot_lines(last_index: LogIndex, contents: Option<&SnapshotContents>) -> Vec<String> {
+    let range = format!("1–{}", last_index.0);
+    let mut lines = Vec::new();
+    if let Some(contents) = contents {
+        for state in snapshot_states(contents).take(contents.values.len()) {
+            lines.push(format!("{range}: {state}"));
+        }
+    }
+    lines.push(range);
+    lines
+}
+
+/// Names the nodes that a Byzantine node has told a value: `told n2, n3`.
+pub(super) fn told(recipients: &[NodeId]) -> String {
+    /// More names would not fit beside a node.
+    const MAX_NAMES: usize = 4;
+    if recipients.len() > MAX_NAMES {
+        return format!("told {} nodes", recipients.len());
+    }
+    let names: Vec<String> = recipients.iter().map(NodeId::to_string).collect();
+    format!("told {}", names.join(", "))
 }
 
 pub(super) fn discarded(base: LogIndex) -> String {

@@ -14,6 +14,7 @@ use quorumscope_core::types::{NodeId, Term};
 use quorumscope_lab::check::property::{
     AGREEMENT, ELECTION_SAFETY, LEADER_COMPLETENESS, LOG_MATCHING, STATE_MACHINE_SAFETY,
 };
+use quorumscope_lab::presentation::equivocation::{Equivocation, Face};
 use quorumscope_lab::presentation::members::MemberStatus;
 use quorumscope_lab::presentation::view_model::{
     self, Conflict, Glyph, MessageKind, RingStyle, RoleDisplay, ThreatDisplay,
@@ -67,6 +68,8 @@ pub struct NodeShape {
     pub membership: MemberStatus,
     /// Whether the node is Byzantine.
     pub is_byzantine: bool,
+    /// While the node equivocates, the direction of its second face: -1 for left, and 1 for right.
+    pub second_face_side: Option<f64>,
     /// Whether the node runs in a browser tab.
     pub is_tab: bool,
     /// Whether a person's name stands beside the node. The id is then drawn small.
@@ -155,6 +158,7 @@ pub fn nodes(view: &View, layout: &Layout) -> Vec<NodeShape> {
             role_display: view.role_display(node),
             membership: view.member_status_in(*id, &members),
             is_byzantine: node.is_byzantine,
+            second_face_side: view.equivocation(*id).map(|equivocation| second_face_side(&equivocation, layout)),
             is_tab: view.tabs.contains(*id),
             has_name: view.tabs.name(Endpoint::Node(*id)).is_some(),
             conviction: view_model::conviction_display(view, *id).map(|verdict| verdict.text),
@@ -170,6 +174,17 @@ pub fn nodes(view: &View, layout: &Layout) -> Vec<NodeShape> {
         });
     }
     shapes
+}
+
+/// The side on which the recipients of the second face are, seen from those of the first: -1 for left, and 1 for right.
+#[must_use]
+pub fn second_face_side(equivocation: &Equivocation, layout: &Layout) -> f64 {
+    let mean_x = |face: &Face| {
+        let positions = face.recipients.iter().filter_map(|node| layout.final_position(*node));
+        positions.map(|position| position.x).sum::<f64>() / face.recipients.len() as f64
+    };
+    let [first, second] = &equivocation.faces;
+    if mean_x(second) <= mean_x(first) { -1.0 } else { 1.0 }
 }
 
 /// Describes the entry that `node` has at the index of `conflict`, if it has one.

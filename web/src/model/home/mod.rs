@@ -4,7 +4,7 @@
 //! nothing special. The first screen adds its own pacing and `narration`. It replaces the run at [`MAX_AGE`], so that
 //! an unattended page needs bounded memory.
 
-mod faults;
+mod leave_behind;
 mod narration;
 
 use quorumscope_core::record::{Command, Endpoint};
@@ -15,6 +15,7 @@ use quorumscope_lab::scenario::{Scenario, Step, StepCommand};
 use quorumscope_lab::view::{Liveness, MessageView, View};
 
 use super::cursor::{CursorLocation, Recent};
+use super::faults::{self, Fault, Outage};
 use super::playing::SeekTarget;
 use super::speed::Speed;
 use super::stepper::StepAccess;
@@ -23,7 +24,7 @@ use crate::document::Document;
 use crate::scene::motion::{Micros, Pace};
 use crate::shared::Shared;
 use crate::words::home as words;
-pub use faults::Fault;
+use leave_behind::LeaveBehind;
 use narration::Announcements;
 
 /// The protocols on offer, with their scenarios.
@@ -49,7 +50,7 @@ const TIMELINE_STEP: Micros = Micros(250_000.0);
 /// An input from the first screen.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum HomeAction {
-    /// Start a new run of one of [`PROTOCOLS`].
+    /// Start a new run, without faults, of one of [`PROTOCOLS`].
     Start(ProtocolName),
     /// Inject or repair a fault at the cursor.
     Inject(Fault),
@@ -78,6 +79,8 @@ pub struct Home {
     is_busy: bool,
     /// The faults of the replaced run, until the new one has opened.
     inherited_faults: Vec<Command>,
+    /// The progress of *Leave a server behind*, until the server restarts.
+    leave_behind: Option<LeaveBehind>,
 }
 
 impl Home {
@@ -100,6 +103,7 @@ impl Home {
             announcements: Announcements::default(),
             is_busy: false,
             inherited_faults: Vec::new(),
+            leave_behind: None,
         }
     }
 
@@ -155,8 +159,12 @@ impl Home {
 
     pub(super) fn reduce(&mut self, action: Action) -> Vec<Effect> {
         match action {
-            Action::Home(HomeAction::Start(protocol)) => self.start(protocol, Vec::new()),
-            Action::Home(HomeAction::Inject(fault)) => self.inject(fault.commands(&self.player.run().cursor.view)),
+            Action::Home(HomeAction::Start(protocol)) => {
+                // The visitor has not chosen the pause at a violation.
+                self.player.playback.playing |= has_diverged(&self.view);
+                self.start(protocol, Vec::new())
+            }
+            Action::Home(HomeAction::Inject(fault)) => self.inject_fault(fault),
             Action::Frame(elapsed_ms) => self.play_frame(elapsed_ms),
             // A step would cancel the seek to the start of a new run.
             Action::StepForward | Action::StepBack if self.player.is_computing() => Vec::new(),
@@ -183,6 +191,7 @@ impl Home {
         self.cursor_time = Micros::ZERO;
         self.announcements = Announcements::default();
         self.inherited_faults = inherited_faults;
+        self.leave_behind = None;
         effects
     }
 
@@ -192,6 +201,17 @@ impl Home {
         let effects = self.player.start(scenario, location);
         self.player.playback.playing = was_playing;
         effects
+    }
+
+    fn inject_fault(&mut self, fault: Fault) -> Vec<Effect> {
+        let cursor = &self.player.run().cursor;
+        let Some(commands) = fault.commands(&cursor.view) else { return Vec::new() };
+        self.leave_behind = None;
+        if fault == Fault::LeaveBehind && !self.player.is_computing() {
+            self.leave_behind = Outage::new(&cursor.view).map(|outage| LeaveBehind::new(outage, cursor.time));
+            self.player.playback.playing = true;
+        }
+        self.inject(commands)
     }
 
     fn inject(&mut self, commands: Vec<Command>) -> Vec<Effect> {
@@ -216,16 +236,28 @@ impl Home {
         if self.player.history.unconfirmed.is_some() || !run.has_reached_seek_target() {
             return Vec::new();
         }
-        if run.cursor.time >= MAX_AGE {
+        if run.cursor.time >= MAX_AGE && self.leave_behind.is_none() {
             let effects = self.start(self.protocol, faults::commands_to_reproduce(&run.cursor.view));
             self.player.notice = Some(Notice { text: words::RUN_REPLACED.into(), is_error: false, offers_undo: false });
             return effects;
         }
 
-        let slow_step = self.player.playback.speed.span(frame_ms);
-        let fast_step = (slow_step * IDLE_SPEEDUP).min(Speed::REAL.span(frame_ms)).max(slow_step);
-        let step = if self.is_busy { slow_step } else { fast_step };
-        self.player.advance(run.cursor.time + step);
+        let had_diverged = has_diverged(&run.cursor.view);
+        if let Some(leave_behind) = &mut self.leave_behind {
+            if let Some(restart) = leave_behind.play_frame(&mut self.player, frame_ms) {
+                self.leave_behind = None;
+                return self.inject(vec![restart]);
+            }
+        } else {
+            let slow_step = self.player.playback.speed.span(frame_ms);
+            let fast_step = (slow_step * IDLE_SPEEDUP).min(Speed::REAL.span(frame_ms)).max(slow_step);
+            let step = if self.is_busy { slow_step } else { fast_step };
+            self.player.advance(self.player.run().cursor.time + step);
+        }
+        // Further writes would push the different values out of the picture.
+        if !had_diverged && has_diverged(&self.player.run().cursor.view) {
+            self.player.playback.playing = false;
+        }
 
         let cursor = &self.player.run().cursor;
         self.cursor_time = cursor.time;
@@ -247,6 +279,7 @@ impl Home {
         // A command rounds the time down to a whole microsecond, which is not a seek.
         let has_jumped = (self.cursor_time - cursor.time).abs() >= Micros(1.0);
         if has_jumped {
+            self.leave_behind = None;
             self.announcements = Announcements::default();
         }
         self.cursor_time = cursor.time;
@@ -292,6 +325,11 @@ fn is_home_run(scenario: &Scenario) -> bool {
 /// The scenario of `protocol`, which is empty if the first screen does not offer it.
 fn scenario_of(protocol: ProtocolName) -> Document {
     PROTOCOLS.iter().find(|(name, _)| *name == protocol).map(|(_, toml)| Document::from(*toml)).unwrap_or_default()
+}
+
+/// Whether honest nodes have committed different values.
+fn has_diverged(view: &View) -> bool {
+    !view.violations.is_empty() && view_model::first_conflict(view).is_some()
 }
 
 /// Whether the picture shows a response, or a message that is worth following.

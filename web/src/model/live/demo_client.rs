@@ -2,6 +2,7 @@
 
 use quorumscope_core::machine::kv::Operation;
 use quorumscope_core::record::{ClientOperation, Command};
+use quorumscope_lab::view::View;
 
 /// The only key that the client writes. The request form starts with another one.
 const KEY: &str = "tick";
@@ -11,27 +12,37 @@ const IDLE_BEFORE_WRITE_MS: f64 = 1_200.0;
 
 #[derive(Default)]
 pub(super) struct DemoClient {
-    pub(super) is_stopped: bool,
+    /// Whether the user has switched the writes on or off. `None` until they do.
+    user_choice: Option<bool>,
     idle_ms: f64,
     write_count: u64,
 }
 
 impl DemoClient {
+    /// Whether the client writes to the cluster in `view`. By default it gives way to the clients of browser tabs.
+    pub(super) fn is_on(&self, view: &View) -> bool {
+        self.user_choice.unwrap_or(view.tabs.roster.tabs.is_empty())
+    }
+
+    pub(super) fn toggle(&mut self, view: &View) {
+        self.user_choice = Some(!self.is_on(view));
+    }
+
     /// Lets `elapsed_ms` pass, and returns the next write if it is due.
-    pub(super) fn poll(&mut self, is_idle: bool, elapsed_ms: f64) -> Option<Command> {
-        if !is_idle || self.is_stopped {
+    pub(super) fn poll(&mut self, may_write: bool, elapsed_ms: f64) -> Option<Command> {
+        if !may_write {
             self.idle_ms = 0.0;
             return None;
         }
         self.idle_ms += elapsed_ms;
-        if self.idle_ms < IDLE_BEFORE_WRITE_MS {
-            return None;
-        }
+        if self.idle_ms < IDLE_BEFORE_WRITE_MS { None } else { Some(self.next_write()) }
+    }
 
+    pub(super) fn next_write(&mut self) -> Command {
         self.idle_ms = 0.0;
         self.write_count += 1;
         let operation = Operation::Set { key: KEY.into(), value: self.write_count.to_string() };
-        Some(Command::Propose { to: None, operation: operation.encode() })
+        Command::Propose { to: None, operation: operation.encode() }
     }
 }
 

@@ -3,27 +3,30 @@
 //! Real nodes elect a leader within one frame. `episodes` finds such periods in the stream, `pacer` decides which of
 //! them to replay, and `time_map` spreads a replay over its messages. Only the cursor is slowed, never a node.
 
-use quorumscope_core::record::{Body, Record};
+use quorumscope_core::record::{Body, Command, Record};
 use quorumscope_core::sim::TRUE_RATE_PPM;
 use quorumscope_core::types::Time;
 use quorumscope_lab::presentation::timeline::{Mark, MarkKind, Timeline};
 use quorumscope_lab::protocols::ProtocolName;
 
 use super::cursor::to_record_time;
+use super::faults::{Fault, Outage};
 use super::{Effect, Laboratory, Notice, Preferences};
 use crate::scene::motion::Micros;
 use crate::source::Request;
-use crate::words::{live as words, notice};
+use crate::words::{home, live as words, notice};
 
 mod demo_client;
 mod episodes;
 mod history;
+mod leave_behind;
 mod pacer;
 #[cfg(test)]
 mod pacing_tests;
 mod time_map;
 
 pub use episodes::{Episode, EpisodeKind};
+use leave_behind::{ClusterState, LeaveBehind};
 pub use pacer::Pacing;
 
 /// The maximum number of records to scan for the end of a gap. The relay retains no more history than this.
@@ -45,6 +48,8 @@ pub(super) struct LiveState {
     detector: episodes::EpisodeDetector,
     pacer: pacer::Pacer,
     demo_client: demo_client::DemoClient,
+    /// The progress of *Leave a server behind*, until the server restarts.
+    leave_behind: Option<LeaveBehind>,
     /// The time of a command that the view has not reached, and the notice that confirms it until then.
     confirmation: Option<(Time, Notice)>,
 }
@@ -58,8 +63,23 @@ pub struct LiveStatus {
     pub is_sampling: bool,
     /// Whether the demo client is switched on. `None` if the cluster has none.
     pub demo_client: Option<bool>,
+    /// The buttons that inject a fault. Only a teaching cluster has any.
+    pub fault_buttons: Vec<FaultButton>,
     /// The cluster's protocol.
     pub protocol: ProtocolName,
+}
+
+/// A button that injects a fault into a teaching cluster.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct FaultButton {
+    /// The fault.
+    pub fault: Fault,
+    /// Identifies the button for tests.
+    pub id: &'static str,
+    /// The button's text.
+    pub label: String,
+    /// Whether the fault applies to the cluster now.
+    pub is_enabled: bool,
 }
 
 impl Laboratory {
@@ -71,12 +91,48 @@ impl Laboratory {
             return None;
         }
         let is_following = self.player.follows_stream();
+        let is_teaching = self.is_teaching_cluster(preferences);
         Some(LiveStatus {
             pacing: if is_following { Some(self.live.pacer.pacing()) } else { None },
             is_sampling: is_following && self.live.pacer.is_sampling(),
-            demo_client: if self.has_demo_client(preferences) { Some(!self.live.demo_client.is_stopped) } else { None },
+            demo_client: if is_teaching { Some(self.live.demo_client.is_on(&run.cursor.view)) } else { None },
+            fault_buttons: if is_teaching { self.fault_buttons() } else { Vec::new() },
             protocol: run.cursor.view.protocol_name(),
         })
+    }
+
+    fn fault_buttons(&self) -> Vec<FaultButton> {
+        let view = self.player.run().cursor.timeline.end_view();
+        let button = |fault: Fault, id, label| FaultButton { fault, id, label, is_enabled: fault.commands(view).is_some() };
+        let partition_label = if view.cut.is_empty() { home::CUT } else { home::HEAL };
+        vec![
+            button(Fault::ReplaceLeader, "crash-leader", home::crash_leader_label(view)),
+            button(Fault::TogglePartition, "cut-network", partition_label.into()),
+            button(Fault::LeaveBehind, "leave-behind", home::LEAVE_BEHIND.into()),
+        ]
+    }
+
+    /// Injects `fault` into the present state of a teaching cluster, and follows the stream to show its effects.
+    pub(super) fn inject_live_fault(&mut self, fault: Fault) -> Vec<Effect> {
+        let view = self.player.run().cursor.timeline.end_view();
+        let Some(commands) = fault.commands(view) else { return Vec::new() };
+        let outage = if fault == Fault::LeaveBehind { Outage::new(view) } else { None };
+        // Byzantine replicas suspect their leader only while a request waits.
+        let needs_write = view.is_bft() && outage.is_none();
+        self.live.leave_behind = outage.map(LeaveBehind::new);
+        if !self.player.follows_stream() {
+            self.return_to_present();
+        }
+
+        let mut effects = Vec::new();
+        for command in commands {
+            effects.extend(self.player.execute(command));
+        }
+        if needs_write {
+            effects.push(Effect::Send(Request::Background(self.live.demo_client.next_write())));
+        }
+        self.on_live_command_sent();
+        effects
     }
 
     /// Appends the next records of the stream.
@@ -140,12 +196,39 @@ impl Laboratory {
             self.player.notice = None;
         }
 
-        let is_waiting = self.live.detector.has_waiting_client(to_record_time(self.player.run().cursor.known_until));
-        let is_idle = self.has_demo_client(preferences) && self.live.pacer.is_idle() && !is_waiting;
-        let Some(write) = self.live.demo_client.poll(is_idle, frame_ms) else { return Vec::new() };
-        // The user's operations have ended. They would look unsent again once these writes displace them from the view.
-        self.player.run_mut().proposed_operations.clear();
-        vec![Effect::Send(Request::Background(write))]
+        let commands = self.background_commands(frame_ms, preferences);
+        if !commands.is_empty() {
+            // The user's operations have ended. They would look unsent again once these writes displace them.
+            self.player.run_mut().proposed_operations.clear();
+        }
+        commands.into_iter().map(|command| Effect::Send(Request::Background(command))).collect()
+    }
+
+    /// Lets `frame_ms` pass, and returns the commands that the page sends on its own.
+    fn background_commands(&mut self, frame_ms: f64, preferences: &Preferences) -> Vec<Command> {
+        let is_teaching = self.is_teaching_cluster(preferences);
+        let run = self.player.run();
+        let live = &mut self.live;
+        let has_waiting_client = live.detector.has_waiting_client(to_record_time(run.cursor.known_until));
+
+        let Some(leave_behind) = &mut live.leave_behind else {
+            let is_on = is_teaching && live.demo_client.is_on(&run.cursor.view);
+            let may_write = is_on && live.pacer.is_idle() && !has_waiting_client;
+            return Vec::from_iter(live.demo_client.poll(may_write, frame_ms));
+        };
+        let cluster = ClusterState {
+            view: run.cursor.timeline.end_view(),
+            has_waiting_client,
+            takes_snapshots_on_request: run.source_capabilities().snapshot,
+        };
+        let commands = leave_behind.poll(cluster, &mut live.demo_client, frame_ms);
+        if leave_behind.is_done() {
+            live.leave_behind = None;
+        } else {
+            // The missed writes pass in real time.
+            live.pacer.on_command();
+        }
+        commands
     }
 
     /// Follows the stream again from its newest record.
@@ -163,7 +246,7 @@ impl Laboratory {
     }
 
     pub(super) fn toggle_demo_client(&mut self) {
-        self.live.demo_client.is_stopped = !self.live.demo_client.is_stopped;
+        self.live.demo_client.toggle(&self.player.run().cursor.view);
     }
 
     /// Makes the view hurry towards the effects of the user's command.
@@ -189,14 +272,10 @@ impl Laboratory {
         }
     }
 
-    /// Whether the page writes on its own. It does not in a class, which starts with one node, or in a cluster whose
-    /// tabs have their own clients.
-    fn has_demo_client(&self, preferences: &Preferences) -> bool {
-        let view = &self.player.run().cursor.view;
-        self.player.run().source_capabilities().demo_writes
-            && !preferences.has_class
-            && view.nodes.len() > 1
-            && view.tabs.roster.tabs.is_empty()
+    /// Whether the page may write on its own and offers faults. It does not in a class, which the presenter controls.
+    fn is_teaching_cluster(&self, preferences: &Preferences) -> bool {
+        let run = self.player.run();
+        run.source_capabilities().demo_writes && !preferences.has_class && run.cursor.view.nodes.len() > 1
     }
 
     /// Whether the cluster is a class, whose view must stay in step with the phones.

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use quorumscope_core::entry::Entry;
 use quorumscope_core::machine::kv::Operation;
-use quorumscope_core::record::{Command, NodeState};
+use quorumscope_core::record::{Command, NodeState, Roster};
 use quorumscope_core::types::NodeId;
 use quorumscope_lab::presentation::view_model::{self, MessageKind};
 use quorumscope_lab::scenario::Scenario;
@@ -326,6 +326,68 @@ fn demo_client_writes_until_stopped() {
         live.play_ms(8_000);
         assert_eq!(live.demo_writes, 0);
     }
+}
+
+#[test]
+fn one_action_leaves_a_server_behind() {
+    const MAX_WAIT_MS: u64 = 30_000;
+    let histories = [(0, None), (40, None), (3, Some(Fault::ReplaceLeader)), (3, Some(Fault::TogglePartition))];
+    for protocol in PROTOCOLS {
+        for (writes, fault) in histories.into_iter().step_by(crate::sweep::stride()) {
+            let mut live = LiveFixture::after_first_election(protocol, TEACHING_CLUSTER);
+            live.dispatch(Action::ToggleDemoClient);
+            if let Some(fault) = fault {
+                live.dispatch(Action::LiveFault(fault));
+            }
+            for value in 0..writes {
+                live.execute(&write_command(value));
+                live.play_ms(FRAME_MS);
+            }
+            live.play_ms(4_000);
+
+            live.episodes.clear();
+            live.dispatch(Action::LiveFault(Fault::LeaveBehind));
+            live.play_ms(MAX_WAIT_MS);
+            let transfer = live.expect_readable(|kind| matches!(kind, EpisodeKind::Snapshot(_)));
+            assert!(transfer.messages.contains(&MessageKind::Snapshot), "{protocol} after {fault:?}: {transfer:?}");
+        }
+    }
+}
+
+/// Each election starts from a healthy cluster, so the button works any number of times.
+#[test]
+fn one_action_starts_an_election_or_a_partition() {
+    for protocol in ["raft", "pbft"] {
+        let mut live = LiveFixture::after_first_election(protocol, TEACHING_CLUSTER);
+        live.dispatch(Action::ToggleDemoClient);
+        for fault in [Fault::ReplaceLeader, Fault::ReplaceLeader, Fault::TogglePartition, Fault::ReplaceLeader] {
+            live.episodes.clear();
+            live.dispatch(Action::LiveFault(fault));
+            live.play_ms(12_000);
+            assert_eq!(live.model.run().cursor.view.cut.is_empty(), fault != Fault::TogglePartition);
+            if fault == Fault::ReplaceLeader {
+                live.expect_readable(is_leader_change);
+            }
+        }
+    }
+}
+
+#[test]
+fn writes_can_be_switched_while_tabs_come_and_go() {
+    let mut live = LiveFixture::after_first_election("raft", TEACHING_CLUSTER);
+    let set_tabs = |live: &mut LiveFixture, tabs| {
+        let header = live.model.run().cursor.timeline.record(0).expect("the header").clone();
+        let records = vec![Record { at: live.now, body: Body::Roster(Roster { tabs, clients: Vec::new() }), ..header }];
+        live.dispatch(Action::Response(Response::Streamed { records, known_until: live.now, wire_bytes: 0 }));
+        live.play_ms(8_000);
+        live.model.laboratory.live_status(&live.model.preferences).expect("the view is live").demo_client
+    };
+    assert_eq!(set_tabs(&mut live, vec![(NodeId(4), String::new())]), Some(false));
+    live.dispatch(Action::ToggleDemoClient);
+    live.demo_writes = 0;
+    live.play_ms(5_000);
+    assert!(live.demo_writes > 0);
+    assert_eq!(set_tabs(&mut live, Vec::new()), Some(true));
 }
 
 #[test]

@@ -1,0 +1,81 @@
+//! Draws the two faces of a node that equivocates: each value that it has sent, and who was told that value.
+//!
+//! Each face is on the side of its recipients. The value that fewer nodes were told is red, and so is that half of the
+//! node.
+
+use quorumscope_lab::presentation::equivocation::Face;
+use quorumscope_lab::presentation::view_model::ShownValue;
+use quorumscope_lab::view::View;
+
+use super::cell::{CELL_HEIGHT, CellStyle, EntryStage};
+use super::cluster::Details;
+use super::text_fit::label;
+use super::wording;
+use crate::scene::geometry::Point;
+use crate::scene::layout::{Layout, RIM_WIDTH};
+use crate::scene::occupancy::{Occupancy, PlacementRequest};
+use crate::scene::ring;
+use crate::shape::colour::BAD;
+use crate::shape::{Colour, Shape, font};
+
+/// The font size of a face relative to the node labels.
+const TEXT_SCALE: f64 = 0.92;
+
+/// The maximum width of a value, and the height of the line above it, in multiples of the font size.
+const MAX_VALUE_WIDTH: f64 = 11.0;
+const LINE_HEIGHT: f64 = 1.4;
+
+/// Draws the faces of all nodes, and reserves their space in `occupancy`. A face that finds no space is left out.
+pub(super) fn draw(view: &View, layout: &Layout, details: Details, occupancy: &mut Occupancy) -> Vec<Shape> {
+    let mut shapes = Vec::new();
+    for id in view.nodes.keys().copied() {
+        let Some(equivocation) = view.equivocation(id) else { continue };
+        let Some(center) = layout.final_position(id) else { continue };
+        let second_side = ring::second_face_side(&equivocation, layout);
+        let [first, second] = &equivocation.faces;
+        let term_colour = details.colour(view, Some(equivocation.term));
+
+        for (face, side, colour) in [(second, second_side, BAD), (first, -second_side, term_colour)] {
+            let request = PlacementRequest {
+                center,
+                distance: layout.radius + RIM_WIDTH + 4.0,
+                ring_center: center.moved(-side, 0.0),
+                region: layout.area,
+                may_face_inward: true,
+            };
+            if let Some(shape) = draw_face(face, colour, request, layout, occupancy) {
+                shapes.push(shape.test(format!("face-{id}")).key(format!("face {id} {}", face.label)));
+            }
+        }
+    }
+    shapes
+}
+
+/// Draws a value below the names of its recipients.
+fn draw_face(
+    face: &Face,
+    colour: Colour,
+    request: PlacementRequest,
+    layout: &Layout,
+    occupancy: &mut Occupancy,
+) -> Option<Shape> {
+    let font_size = layout.space.font_size * TEXT_SCALE;
+    let style = CellStyle { term_word: None, font_size };
+    let value = ShownValue { client: None, label: face.label.clone(), term: None, retries: 0 };
+    let cell_width = (style.width(&value) + font_size).min(font_size * MAX_VALUE_WIDTH);
+    let cell_height = font_size * CELL_HEIGHT;
+    let text = wording::told(&face.recipients);
+    let text_font = font(colour, font_size).bold().halo();
+
+    let size = (cell_width.max(text_font.width(&text)), cell_height + font_size * LINE_HEIGHT);
+    let bounds = occupancy
+        .find_space_beside(request, size)
+        .or_else(|| occupancy.find_space_near(request.center, size, request.region))?;
+    occupancy.boxes.push(bounds);
+
+    let middle = bounds.center().x;
+    let cell_corner = Point::new(middle - cell_width / 2.0, bounds.to.y - cell_height);
+    let text_middle = Point::new(middle, bounds.from.y + font_size * LINE_HEIGHT / 2.0);
+    let cell = style.draw_coloured_entry(colour, &value, EntryStage::Uncommitted, (cell_corner, (cell_width, cell_height)));
+    Some(Shape::group(vec![label(text_middle, text, text_font), cell.label()]).class("face"))
+}

@@ -1,0 +1,87 @@
+//! Draws a snapshot in transit: the entries that it replaces, its state, and the replicas that have signed that state.
+
+use quorumscope_core::record::Endpoint;
+use quorumscope_core::types::{Digest, LogIndex, NodeId};
+use quorumscope_lab::presentation::view_model::MessageDisplay;
+use quorumscope_lab::view::{MessageView, View};
+
+use super::cell::{CELL_HEIGHT, CellStyle, TWO_LINE_HEIGHT, carried_snapshot, cell_box};
+use super::text_fit::first_fit;
+use super::wording;
+use crate::scene::geometry::Point;
+use crate::scene::layout::Anchor;
+use crate::shape::colour::{BACKGROUND, GOOD, SOFT};
+use crate::shape::{Shape, fill, font};
+
+/// The maximum width of the state, in multiples of the font size.
+const MAX_STATE_WIDTH: f64 = 11.0;
+
+/// The height of the row of signers and the distance between two of them, in multiples of the font size.
+const SIGNER_ROW_HEIGHT: f64 = 1.8;
+const SIGNER_SPACING: f64 = 1.45;
+
+/// The radius of a signer's seat, in multiples of the font size.
+const SIGNER_RADIUS: f64 = 0.65;
+
+/// Draws the snapshot that a message carries, centred on the origin, and returns its size.
+pub(super) fn draw(
+    view: &View,
+    message: &MessageView,
+    display: &MessageDisplay,
+    style: CellStyle,
+) -> (Shape, (f64, f64)) {
+    let font_size = style.font_size;
+    let (name, contents) = carried_snapshot(view, message, display);
+    let title = match display.snapshot.and_then(|digest| last_index(view, message.from, digest)) {
+        Some(index) => wording::covering(name, index),
+        None => name.into(),
+    };
+    let signers = match (message.to, display.snapshot) {
+        (Endpoint::Node(receiver), Some(digest)) if contents.is_some() => view.checkpoint_signers(receiver, digest),
+        _ => Vec::new(),
+    };
+
+    let bold = font(SOFT, font_size).bold();
+    let state = contents.map(|contents| first_fit(wording::snapshot_states(contents), bold, font_size * MAX_STATE_WIDTH));
+    let block_height = font_size * if state.is_some() { TWO_LINE_HEIGHT } else { CELL_HEIGHT };
+    let mut height = block_height;
+    let mut width = bold.width(&state.unwrap_or_default()).max(font(SOFT, font_size * 0.85).width(&title)) + font_size;
+    if !signers.is_empty() {
+        let seats_width = signers.len() as f64 * SIGNER_SPACING * font_size;
+        width = width.max(font(SOFT, font_size).width(wording::SIGNED_BY) + seats_width + font_size);
+        height += font_size * SIGNER_ROW_HEIGHT;
+    }
+
+    let corner = Point::new(-width / 2.0, -height / 2.0);
+    let mut shapes = Vec::new();
+    if !signers.is_empty() {
+        shapes.push(cell_box((corner, (width, height)), fill(BACKGROUND).stroke(SOFT, 1.4)));
+        let row_middle = corner.moved(0.0, block_height.midpoint(height));
+        shapes.push(draw_signers(&signers, row_middle, width, font_size));
+    }
+    shapes.push(style.draw_snapshot(&[title], contents, (corner, (width, block_height))));
+    (Shape::group(shapes), (width, height))
+}
+
+/// The last entry that the snapshot with this digest covers, if its sender still has that snapshot.
+fn last_index(view: &View, sender: Endpoint, digest: Digest) -> Option<LogIndex> {
+    let Endpoint::Node(sender) = sender else { return None };
+    let meta = view.nodes.get(&sender)?.snapshot.as_ref()?;
+    if meta.digest == digest { Some(meta.index) } else { None }
+}
+
+/// Draws a row of the given width, which starts at `left`, with one seat for each signer at its end.
+fn draw_signers(signers: &[NodeId], left: Point, width: f64, font_size: f64) -> Shape {
+    let text_font = font(SOFT, font_size).anchor(Anchor::Start);
+    let mut shapes = vec![Shape::text(left.moved(font_size * 0.35, font_size * 0.35), wording::SIGNED_BY, text_font)];
+
+    let spacing = SIGNER_SPACING * font_size;
+    let number_font = font(BACKGROUND, font_size * 0.85).bold();
+    let mut center = left.moved(width - spacing * signers.len() as f64 + font_size * 0.45, 0.0);
+    for signer in signers {
+        shapes.push(Shape::circle(center, font_size * SIGNER_RADIUS, fill(GOOD)));
+        shapes.push(Shape::text(center.moved(0.0, number_font.size * 0.35), signer.0.to_string(), number_font));
+        center.x += spacing;
+    }
+    Shape::group(shapes).test("signers")
+}

@@ -1,0 +1,185 @@
+//! Tests that the lie and *Leave a server behind* can be seen, early and late in a run and after other faults.
+
+use quorumscope_core::record::Endpoint;
+use quorumscope_core::types::NodeId;
+use quorumscope_figure::draw::cluster::{ClusterPicture, Highlights};
+use quorumscope_figure::draw::traffic::TrafficFrame;
+use quorumscope_figure::shape::{Geometry, Shape, legibility_faults};
+use quorumscope_lab::presentation::view_model;
+use quorumscope_lab::view::{Liveness, View};
+
+use super::tests::{FRAME_MS, HOTSTUFF, PBFT, PICTURE_SIZES, open_home_page, play_until};
+use super::{picture_details, picture_space};
+use crate::model::Action;
+use crate::model::faults::{Fault, Outage};
+use crate::model::home::{HomeAction, PROTOCOLS};
+use crate::model::speed::Speed;
+use crate::model::tests::Page;
+use crate::scene::layout::{Layout, Size};
+use crate::scene::motion::{Micros, Pace};
+use crate::sweep;
+
+/// The time on screen within which an action must show its subject, in milliseconds.
+const MAX_WAIT_MS: f64 = 15_000.0;
+
+/// What happens before an action: a fault, and then a number of writes.
+const HISTORIES: [(Option<Fault>, u64); 7] = [
+    (None, 0),
+    (None, 13),
+    (None, 40),
+    (Some(Fault::CrashLeader), 3),
+    (Some(Fault::TogglePartition), 3),
+    (Some(Fault::Toggle(NodeId(3))), 35),
+    (Some(Fault::LeaveBehind), 50),
+];
+
+fn page_after(protocol: usize, (fault, writes): (Option<Fault>, u64)) -> Page {
+    let mut page = open_home_page(protocol);
+    if let Some(fault) = fault {
+        page.inject(fault);
+    }
+    let target = page.home().committed + writes;
+    page.dispatch(Action::Speed(Speed::REAL.slower()));
+    play_until(&mut page, |page| page.home().committed >= target && page.home().view.leader().is_some());
+    page.dispatch(Action::Speed(Speed::NORMAL));
+    page
+}
+
+/// The nodes with their labels, and the messages.
+fn draw_frame(page: &Page, size: Size) -> [Vec<Shape>; 2] {
+    let details = picture_details(Pace::Smooth);
+    let view = &page.home().view;
+    let layout = Layout::scrollable(picture_space(size), &details.participants(view));
+    let cluster = ClusterPicture::new(view, layout, details, false);
+    let time = page.model.run().cursor.time;
+    let frame = TrafficFrame { time, pace: Pace::Smooth, losses: &[], fade_duration: Micros::ZERO, selection: None };
+    [cluster.nodes(&Highlights::default()), cluster.messages(view, frame, &[])]
+}
+
+/// All texts in `shapes`, each followed by a bar.
+fn texts(shapes: &[Shape]) -> String {
+    let mut joined = String::new();
+    for shape in shapes {
+        if let Geometry::Text(_, text, _) = &shape.geometry {
+            joined.extend([text, "|"]);
+        }
+        joined += &texts(shape.children());
+    }
+    joined
+}
+
+fn has_equivocation(view: &View) -> bool {
+    view.nodes.keys().any(|id| view.equivocation(*id).is_some())
+}
+
+#[test]
+fn primary_proposes_two_real_requests() {
+    let mut page = open_home_page(PBFT);
+    page.inject(Fault::AddByzantine);
+    play_until(&mut page, |page| has_equivocation(&page.home().view));
+    for size in PICTURE_SIZES {
+        let [nodes, _] = draw_frame(&page, size);
+        let shown = texts(&nodes);
+        assert!(shown.contains("told n4||y=4|") && shown.contains("told n2, n3||x=3|"), "{size:?}: {shown}");
+        assert_eq!(legibility_faults(&nodes, size, &[]), [""; 0], "{size:?}");
+    }
+}
+
+#[test]
+fn one_liar_fails_and_two_succeed() {
+    for history in HISTORIES.into_iter().step_by(sweep::stride().min(3)) {
+        let mut page = page_after(PBFT, history);
+        page.inject(Fault::AddByzantine);
+        let liar = page.home().view.leader().expect("the cluster has a primary");
+        let waited_ms = play_until(&mut page, |page| page.home().view.equivocation(liar).is_some());
+        assert!(waited_ms < MAX_WAIT_MS, "{history:?}: {waited_ms} ms");
+        let [first, second] = page.home().view.equivocation(liar).expect("the primary lies").faces;
+        assert_ne!(first.label[..1], second.label[..1], "{history:?}: each client writes its own key");
+        assert_eq!([first.recipients.len(), second.recipients.len()], [2, 1], "{history:?}");
+
+        let committed_before = page.home().committed;
+        play_until(&mut page, |page| page.home().committed >= committed_before + 3);
+        assert_eq!(page.home().view.violations, [], "{history:?}");
+
+        page.inject(Fault::AddByzantine);
+        let waited_ms = play_until(&mut page, |page| !page.model.player().playback.playing);
+        assert!(waited_ms < 2.0 * MAX_WAIT_MS, "{history:?}: {waited_ms} ms");
+        let conflict = view_model::first_conflict(&page.home().view).expect("the run pauses at the conflict");
+        let [nodes, _] = draw_frame(&page, PICTURE_SIZES[0]);
+        assert_eq!(conflict.sides.len(), 2, "{history:?}: {conflict:?}");
+        for side in &conflict.sides {
+            assert!(texts(&nodes).contains(&format!("told {}||{}|", side.nodes[0], side.label)), "{history:?}");
+        }
+
+        page.dispatch(Action::Home(HomeAction::Start(PROTOCOLS[PBFT].0)));
+        assert!(page.model.player().playback.playing, "a new start resumes playback");
+        assert!(page.home().view.violations.is_empty() && !has_equivocation(&page.home().view));
+    }
+}
+
+#[test]
+fn hotstuff_leader_shows_two_faces() {
+    for history in HISTORIES.into_iter().step_by(sweep::stride()) {
+        let mut page = page_after(HOTSTUFF, history);
+        page.inject(Fault::AddByzantine);
+        let waited_ms = play_until(&mut page, |page| has_equivocation(&page.home().view));
+        assert!(waited_ms < MAX_WAIT_MS, "{history:?}: {waited_ms} ms");
+    }
+}
+
+#[test]
+fn false_reply_looks_false_and_true_reply_does_not() {
+    let mut page = open_home_page(PBFT);
+    page.inject(Fault::AddByzantine);
+    page.dispatch(Action::Speed(Speed::NORMAL.faster()));
+    let mut was_drawn = false;
+    while page.home().committed < 12 {
+        page.dispatch(Action::Frame(FRAME_MS));
+        let view = &page.home().view;
+        for message in view.messages.values().filter(|message| view.is_false_reply(message)) {
+            assert_eq!(message.from, Endpoint::Node(NodeId(1)));
+            was_drawn = was_drawn || texts(&draw_frame(&page, PICTURE_SIZES[0])[1]).contains("✕ false reply");
+        }
+    }
+    assert!(was_drawn);
+}
+
+#[test]
+fn server_that_is_left_behind_gets_a_snapshot() {
+    for protocol in 0..PROTOCOLS.len() {
+        let with_liar = (Some(Fault::AddByzantine), 3);
+        for history in HISTORIES.into_iter().chain([with_liar]).step_by(sweep::stride()) {
+            let mut page = page_after(protocol, history);
+            let case = format!("{} after {history:?}", page.home().view.name);
+            let node = Outage::new(&page.home().view).expect("a server can be left behind").node;
+            page.inject(Fault::LeaveBehind);
+
+            // The others show their snapshots in place of their logs.
+            let mut waited_ms = play_until(&mut page, |page| page.home().view.nodes[&node].liveness == Liveness::Up);
+            let [nodes, _] = draw_frame(&page, PICTURE_SIZES[0]);
+            assert!(texts(&nodes).contains("|1–"), "{case}: {}", texts(&nodes));
+
+            let shows_state = |page: &Page| {
+                let shown = texts(&draw_frame(page, PICTURE_SIZES[0])[1]);
+                shown.contains("snapshot 1–") && shown.contains(" y=") && shown.contains("signed by|") == page.home().view.is_bft()
+            };
+            let carries_snapshot = |page: &Page| {
+                let mut messages = page.home().view.messages.values();
+                messages.any(|message| view_model::message_display(&message.content).snapshot.is_some())
+            };
+            waited_ms += play_until(&mut page, |page| carries_snapshot(page) && shows_state(page));
+
+            let old_base = page.home().view.nodes[&node].base.index;
+            waited_ms += play_until(&mut page, |page| page.home().view.nodes[&node].base.index > old_base);
+            assert!(waited_ms < MAX_WAIT_MS, "{case}: {waited_ms} ms");
+
+            let view = &page.home().view;
+            let contents = view.snapshots.contents_at_node(&view.nodes[&node]).expect("the state is known");
+            let cell = format!("1–{}: {}", view.nodes[&node].base.index.0, contents.values.join(" "));
+            for size in PICTURE_SIZES {
+                assert!(texts(&draw_frame(&page, size)[0]).contains(&cell), "{case}: {cell} in {size:?}");
+            }
+            assert_eq!(view.violations, [], "{case}");
+        }
+    }
+}

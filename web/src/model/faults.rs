@@ -1,0 +1,197 @@
+//! The faults that one button injects, on the first screen and in a live teaching cluster.
+//!
+//! Most are a list of commands. Leaving a server behind takes time, so an [`Outage`] decides when the server returns.
+
+use quorumscope_core::record::{Command, Endpoint};
+use quorumscope_core::types::{LogIndex, NodeId};
+use quorumscope_lab::adversary::Attack;
+use quorumscope_lab::view::{Liveness, View};
+
+use crate::scene::ring;
+
+/// The most Byzantine nodes: one more than four nodes tolerate.
+const MAX_BYZANTINE: usize = 2;
+
+/// A fault that the visitor can inject or repair.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Fault {
+    /// Crash the leader.
+    CrashLeader,
+    /// Repair the other faults and crash the leader, so that the rest can elect a new one.
+    ReplaceLeader,
+    /// Crash a running node, or restart a crashed one.
+    Toggle(NodeId),
+    /// Restart all crashed nodes.
+    RestartAll,
+    /// Put the leader on the minority side of a partition, or heal the partition.
+    TogglePartition,
+    /// Repair the other faults and make one more node Byzantine: the leader, if it is still honest.
+    AddByzantine,
+    /// Repair the other faults and crash a follower. An [`Outage`] restarts it once it needs a snapshot.
+    LeaveBehind,
+}
+
+impl Fault {
+    /// The commands for the cluster in `view`, or `None` if the fault does not apply.
+    pub fn commands(self, view: &View) -> Option<Vec<Command>> {
+        let commands = match self {
+            Self::CrashLeader => vec![Command::Crash(view.leader()?)],
+            Self::ReplaceLeader => {
+                let leader = view.leader().filter(|leader| !view.tabs.contains(*leader))?;
+                with_repairs(view, Command::Crash(leader))
+            }
+            Self::Toggle(node) if crashed_nodes(view).any(|crashed| crashed == node) => vec![Command::Restart(node)],
+            Self::Toggle(node) => vec![Command::Crash(node)],
+            Self::RestartAll if crashed_nodes(view).next().is_none() => return None,
+            Self::RestartAll => crashed_nodes(view).map(Command::Restart).collect(),
+            Self::TogglePartition if view.cut.is_empty() => vec![Command::Partition(partition_sides(view))],
+            Self::TogglePartition => vec![Command::Heal],
+            Self::AddByzantine => with_repairs(view, add_byzantine_command(view)?),
+            Self::LeaveBehind => {
+                let node = Outage::new(view)?.node;
+                let mut commands = repairs(view);
+                commands.retain(|command| *command != Command::Restart(node));
+                if !crashed_nodes(view).any(|crashed| crashed == node) {
+                    commands.push(Command::Crash(node));
+                }
+                commands
+            }
+        };
+        Some(commands)
+    }
+}
+
+/// The time for which a server stays down: until the others have discarded entries that it lacks.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Outage {
+    /// The server that is left behind.
+    pub node: NodeId,
+    /// The index up to which the others had compacted their logs when they first passed the end of its log.
+    first_compaction: Option<LogIndex>,
+}
+
+impl Outage {
+    /// Chooses a voter that is already down, or else the last follower. Returns `None` if the others would not be a
+    /// quorum, or cannot be trusted to agree.
+    pub fn new(view: &View) -> Option<Self> {
+        let voters = view.members().voters;
+        let too_few_voters = if view.is_bft() { voters.len() < 4 } else { voters.len() < 3 };
+        if too_few_voters || byzantine_nodes(view).len() >= MAX_BYZANTINE {
+            return None;
+        }
+        let can_be_left = |id: &NodeId| {
+            let is_honest = view.nodes.get(id).is_some_and(|node| !node.is_byzantine);
+            is_honest && voters.contains(id) && !view.tabs.contains(*id)
+        };
+        let follower = view.nodes.keys().copied().rfind(|id| can_be_left(id) && Some(*id) != view.leader());
+        let node = crashed_nodes(view).find(can_be_left).or(follower)?;
+        Some(Self { node, first_compaction: None })
+    }
+
+    /// Follows the cluster to `view`, and returns whether only a snapshot can now bring the server up to date.
+    pub fn needs_snapshot(&mut self, view: &View) -> bool {
+        let Some(node) = view.nodes.get(&self.node).filter(|node| node.liveness != Liveness::Up) else { return false };
+        let voters = view.members().voters;
+        let peers = view.nodes.iter().filter(|(id, peer)| peer.liveness == Liveness::Up && voters.contains(id));
+        let compacted = peers.map(|(_, peer)| peer.base.index).min().unwrap_or_default();
+        if compacted <= node.last_index() {
+            return false;
+        }
+        // A Byzantine protocol keeps the batches since the previous checkpoint for replicas that lag.
+        let first_compaction = *self.first_compaction.get_or_insert(compacted);
+        !view.is_bft() || compacted > first_compaction
+    }
+}
+
+/// The commands that give a healthy cluster the faults of the one in `view`.
+pub fn commands_to_reproduce(view: &View) -> Vec<Command> {
+    let mut commands: Vec<Command> = crashed_nodes(view).map(Command::Crash).collect();
+    if !view.cut.is_empty() {
+        commands.push(Command::Partition(ring::groups(view)));
+    }
+    if let Some(command) = attack_command(view, byzantine_nodes(view)) {
+        commands.push(command);
+    }
+    commands
+}
+
+/// The commands that heal the network and bring all nodes back.
+fn repairs(view: &View) -> Vec<Command> {
+    let mut commands: Vec<Command> = crashed_nodes(view).map(Command::Restart).collect();
+    for (id, node) in &view.nodes {
+        if node.liveness == Liveness::Paused && !view.tabs.contains(*id) {
+            commands.push(Command::Resume(*id));
+        }
+    }
+    if !view.cut.is_empty() {
+        commands.push(Command::Heal);
+    }
+    commands
+}
+
+fn with_repairs(view: &View, fault: Command) -> Vec<Command> {
+    let mut commands = repairs(view);
+    commands.push(fault);
+    commands
+}
+
+/// The nodes that are down, without the browser tabs, which only their users can restart.
+fn crashed_nodes(view: &View) -> impl Iterator<Item = NodeId> {
+    let down = view.nodes.iter().filter(|(_, node)| !matches!(node.liveness, Liveness::Up | Liveness::Paused));
+    down.map(|(id, _)| *id).filter(|id| !view.tabs.contains(*id))
+}
+
+fn byzantine_nodes(view: &View) -> Vec<NodeId> {
+    view.nodes.iter().filter(|(_, node)| node.is_byzantine).map(|(id, _)| *id).collect()
+}
+
+fn add_byzantine_command(view: &View) -> Option<Command> {
+    let mut nodes = byzantine_nodes(view);
+    if !view.is_bft() || nodes.len() >= MAX_BYZANTINE {
+        return None;
+    }
+    let mut candidates = [next_proposer(view)?].into_iter().chain(view.nodes.keys().copied());
+    let honest_node = candidates.find(|node| !nodes.contains(node))?;
+    nodes.push(honest_node);
+    attack_command(view, nodes)
+}
+
+/// The node that will propose the next request.
+fn next_proposer(view: &View) -> Option<NodeId> {
+    view.leader()
+}
+
+/// Lets `nodes` show the last honest node other requests than the rest, and falsify their replies.
+fn attack_command(view: &View, nodes: Vec<NodeId>) -> Option<Command> {
+    if nodes.is_empty() {
+        return None;
+    }
+    let victim = view.nodes.keys().rfind(|node| !nodes.contains(node))?;
+    let against = vec![Endpoint::Node(*victim)];
+    Some(Command::Byzantine {
+        nodes,
+        attacks: vec![Attack::Equivocate.name().into(), Attack::FalseReply.name().into()],
+        against,
+    })
+}
+
+/// Splits off the leader with as many nodes as the others can do without. Crashed nodes join the leader first.
+fn partition_sides(view: &View) -> Vec<Vec<NodeId>> {
+    // Tolerating f faults takes 3f + 1 voters in a Byzantine protocol, and 2f + 1 otherwise.
+    let nodes_per_fault = if view.is_bft() { 3 } else { 2 };
+    let minority_size = (view.members().voters.len().saturating_sub(1) / nodes_per_fault).max(1);
+
+    let mut minority: Vec<NodeId> = Vec::new();
+    // A client that times out tries the next node, which must not redirect it to the leader that is cut off.
+    let leader = view.leader();
+    let (lower_ids, higher_ids): (Vec<NodeId>, Vec<NodeId>) =
+        view.nodes.keys().rev().partition(|node| Some(**node) < leader);
+    for node in leader.into_iter().chain(crashed_nodes(view)).chain(lower_ids).chain(higher_ids) {
+        if minority.len() < minority_size && !minority.contains(&node) {
+            minority.push(node);
+        }
+    }
+
+    let majority = view.nodes.keys().copied().filter(|node| !minority.contains(node)).collect();
+    vec![minority, majority]
+}
