@@ -23,6 +23,8 @@ const MAX_OUTAGE: Micros = Micros(10_000_000.0);
 /// The progress of the action.
 pub(super) struct LeaveBehind {
     outage: Outage,
+    /// The time of the run that the action has reached.
+    time: Micros,
     /// The time of the run at which the server restarts at the latest.
     deadline: Micros,
     /// How much longer the picture rests, in milliseconds.
@@ -34,7 +36,12 @@ pub(super) struct LeaveBehind {
 impl LeaveBehind {
     /// Starts at the time `now` of the run, at which the server crashes.
     pub(super) fn new(outage: Outage, now: Micros) -> Self {
-        Self { outage, deadline: now + MAX_OUTAGE, rest_ms: CRASH_REST_MS, is_over: false }
+        Self { outage, time: now, deadline: now + MAX_OUTAGE, rest_ms: CRASH_REST_MS, is_over: false }
+    }
+
+    /// Whether the visitor has moved the cursor. A command only rounds its time down to a whole microsecond.
+    pub(super) fn is_interrupted(&self, cursor_time: Micros) -> bool {
+        (cursor_time - self.time).abs() >= Micros(1.0)
     }
 
     /// Plays one frame. Returns the command that ends the outage once it is due.
@@ -47,13 +54,11 @@ impl LeaveBehind {
             return Some(Command::Restart(self.outage.node));
         }
 
-        let cursor = &player.run().cursor;
-        let frame_end = (cursor.time + Speed::REAL.span(frame_ms)).min(cursor.known_until);
-        let mut time = cursor.time;
-        while time < frame_end && !self.is_over {
-            time = (time + CHECK_INTERVAL).min(frame_end);
-            player.advance(time);
-            self.is_over = self.outage.needs_snapshot(&player.run().cursor.view) || time >= self.deadline;
+        let frame_end = (self.time + Speed::REAL.span(frame_ms)).min(player.run().cursor.known_until);
+        while self.time < frame_end && !self.is_over {
+            self.time = (self.time + CHECK_INTERVAL).min(frame_end);
+            player.advance(self.time);
+            self.is_over = self.outage.needs_snapshot(&player.run().cursor.view) || self.time >= self.deadline;
         }
         if self.is_over {
             self.rest_ms = COMPACTION_REST_MS;

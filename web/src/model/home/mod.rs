@@ -243,6 +243,7 @@ impl Home {
         }
 
         let had_diverged = has_diverged(&run.cursor.view);
+        self.leave_behind.take_if(|leave_behind| leave_behind.is_interrupted(run.cursor.time));
         if let Some(leave_behind) = &mut self.leave_behind {
             if let Some(restart) = leave_behind.play_frame(&mut self.player, frame_ms) {
                 self.leave_behind = None;
@@ -279,7 +280,6 @@ impl Home {
         // A command rounds the time down to a whole microsecond, which is not a seek.
         let has_jumped = (self.cursor_time - cursor.time).abs() >= Micros(1.0);
         if has_jumped {
-            self.leave_behind = None;
             self.announcements = Announcements::default();
         }
         self.cursor_time = cursor.time;
