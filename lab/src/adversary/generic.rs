@@ -181,6 +181,8 @@ impl<P: Attackable> ByzantineNode<P> {
             return None;
         }
         let (_, signer) = self.plan.signers.iter().find(|(node, _)| *node == self.me)?;
-        Some(falsify_reply(cluster, reply, signer.as_ref(), &mut self.rng))
+        let forgery = falsify_reply(cluster, reply, signer.as_ref(), &mut self.rng);
+        // A false view would send the client's next request to another node, and an equivocating leader needs it.
+        if forgery.view != reply.view && self.plan.uses(Attack::Equivocate) { None } else { Some(forgery) }
     }
 }

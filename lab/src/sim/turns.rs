@@ -10,6 +10,7 @@ use super::client::SimClient;
 use super::protocol::SimProtocol;
 use super::queue::Event;
 use super::world::{SimNode, World, event_index};
+use crate::protocols::ProtocolName;
 use crate::view::Liveness;
 
 /// The keys, in the order of the clients. Further clients share them.
@@ -82,6 +83,10 @@ impl<P: SimProtocol> World<P> {
     /// Postpones the turn of the client at `index` if a node that has just restarted lacks entries which another node
     /// has discarded. Returns whether it did.
     pub(super) fn postpone_turn(&mut self, index: usize) -> bool {
+        // A HotStuff replica learns that it is behind only from the next proposal.
+        if self.setup.protocol == ProtocolName::HotStuff || !self.links.cut.is_empty() {
+            return false;
+        }
         let needs_snapshot = |node: &SimNode<P>| {
             let has_just_started = node.liveness == Liveness::Up && self.now < node.clock.at + MAX_SNAPSHOT_WAIT;
             has_just_started && self.nodes.iter().any(|peer| peer.disk.image.base.index > node.disk.image.last_index())

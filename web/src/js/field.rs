@@ -13,7 +13,7 @@
 use wasm_bindgen::prelude::*;
 use web_sys::Event;
 
-use super::{query_selector, window};
+use super::query_selector;
 
 #[wasm_bindgen]
 extern "C" {

@@ -2,6 +2,7 @@
 //!
 //! Most are a list of commands. Leaving a server behind takes time, so an [`Outage`] decides when the server returns.
 
+use quorumscope_core::quorum::ByzantineQuorum;
 use quorumscope_core::record::{Command, Endpoint};
 use quorumscope_core::types::{LogIndex, NodeId};
 use quorumscope_lab::adversary::Attack;
@@ -156,9 +157,15 @@ fn add_byzantine_command(view: &View) -> Option<Command> {
     attack_command(view, nodes)
 }
 
-/// The node that will propose the next request.
+/// The node that is likely to propose the next request.
 fn next_proposer(view: &View) -> Option<NodeId> {
-    view.leader()
+    if !view.presentation().rotates_leaders {
+        return view.leader();
+    }
+    // A write takes four views, so among four nodes the same leader proposes one write after the other.
+    let longest_log = view.nodes.values().max_by_key(|node| node.last_index())?;
+    let last_view = longest_log.term_at(longest_log.last_index()).unwrap_or_default();
+    ByzantineQuorum::new(&view.voters, false).primary_of(last_view.within_instance())
 }
 
 /// Lets `nodes` show the last honest node other requests than the rest, and falsify their replies.

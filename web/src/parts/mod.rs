@@ -5,7 +5,7 @@
 //! present the scenario, and `help` renders the symbol legend.
 
 pub mod activity;
-pub pub mod bar;
+pub mod bar;
 pub mod board;
 pub mod canvas;
 pub mod captions;

@@ -194,6 +194,7 @@ impl KnownCluster {
             role_display: RoleDisplay { ring, votes: false, text },
             membership: MemberStatus::Voter,
             is_byzantine: known.is_byzantine,
+            second_face_side: None,
             is_tab: false,
             has_name: known.is_person,
             conviction: known.is_convicted.then(String::new),

@@ -79,7 +79,7 @@ pub struct Home {
     is_busy: bool,
     /// The faults of the replaced run, until the new one has opened.
     inherited_faults: Vec<Command>,
-    /// The progress of *Leave a server behind*, until the server restarts.
+    /// The progress of *Leave a server behind*, until the server has caught up.
     leave_behind: Option<LeaveBehind>,
 }
 
@@ -243,10 +243,9 @@ impl Home {
         }
 
         let had_diverged = has_diverged(&run.cursor.view);
-        self.leave_behind.take_if(|leave_behind| leave_behind.is_interrupted(run.cursor.time));
+        self.leave_behind.take_if(|leave_behind| leave_behind.is_over(run.cursor.time));
         if let Some(leave_behind) = &mut self.leave_behind {
             if let Some(restart) = leave_behind.play_frame(&mut self.player, frame_ms) {
-                self.leave_behind = None;
                 return self.inject(vec![restart]);
             }
         } else {
