@@ -34,8 +34,11 @@ pub(crate) fn check_targeted(attacks: &[Attack], name: &str, is_client: bool) ->
     if attacks.iter().any(|attack| targets_victim(*attack)) {
         return None;
     }
-    let explanation =
-        if is_client { "clients; only \"censor\" does" } else { "nodes; only \"twins\", \"equivocate\" and \"withhold\" do" };
+    let explanation = if is_client {
+        "clients; only \"censor\" does"
+    } else {
+        "nodes; only \"twins\", \"equivocate\" and \"withhold\" do"
+    };
     Some(format!("\"against\" names {name}, but none of these attacks targets individual {explanation}"))
 }
 

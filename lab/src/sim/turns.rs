@@ -99,6 +99,7 @@ impl<P: SimProtocol> World<P> {
     }
 
     fn schedule_turn(&mut self, index: usize, delay: TimeDelta) {
-        self.clients[index].think_stamp = self.queue.push(self.now + delay, Event::Think { client: event_index(index) });
+        self.clients[index].think_stamp =
+            self.queue.push(self.now + delay, Event::Think { client: event_index(index) });
     }
 }

@@ -161,7 +161,9 @@ fn server_that_is_left_behind_gets_a_snapshot() {
 
             let shows_state = |page: &Page| {
                 let shown = texts(&draw_frame(page, PICTURE_SIZES[0])[1]);
-                shown.contains("snapshot 1–") && shown.contains(" y=") && shown.contains("signed by|") == page.home().view.is_bft()
+                shown.contains("snapshot 1–")
+                    && shown.contains(" y=")
+                    && shown.contains("signed by|") == page.home().view.is_bft()
             };
             let carries_snapshot = |page: &Page| {
                 let mut messages = page.home().view.messages.values();
@@ -177,40 +179,13 @@ fn server_that_is_left_behind_gets_a_snapshot() {
             let contents = view.snapshots.contents_at_node(&view.nodes[&node]).expect("the state is known");
             let cell = format!("1–{}: {}", view.nodes[&node].base.index.0, contents.values.join(" "));
             for size in PICTURE_SIZES {
-                assert!(texts(&draw_frame(&page, size)[0]).contains(&cell), "{case}: {cell} in {size:?}");
+                assert!(
+                    texts(&draw_frame(&page, size)[0]).contains(&cell),
+                    "{case}: {cell} in {size:?}: {}",
+                    texts(&draw_frame(&page, size)[0])
+                );
             }
             assert_eq!(view.violations, [], "{case}");
-        }
-    }
-}
-
-// TEMP
-#[test]
-fn zz_shots() {
-    use quorumscope_figure::{FrameOptions, Theme};
-    let shot = |page: &Page, name: &str| {
-        for (i, size) in [PICTURE_SIZES[0], Size { width: 390.0, height: 340.0 }].into_iter().enumerate() {
-            let options = FrameOptions { width: size.width, height: Some(size.height), theme: Theme::Auto, ..FrameOptions::default() };
-            let [n, m] = draw_frame(page, size);
-            let svg = quorumscope_figure::draw::still_image([m, n].concat(), &options, "x");
-            std::fs::write(format!("/tmp/shots/actions/{name}-{i}.svg"), svg).unwrap();
-        }
-    };
-    for (protocol, script) in [(PBFT, vec![(Fault::AddByzantine, 44), (Fault::AddByzantine, 30)]), (HOTSTUFF, vec![(Fault::AddByzantine, 50)]), (0, vec![(Fault::LeaveBehind, 12)]), (1, vec![(Fault::LeaveBehind, 12)]), (PBFT, vec![(Fault::LeaveBehind, 16)]), (HOTSTUFF, vec![(Fault::LeaveBehind, 20)])] {
-        let mut page = open_home_page(protocol);
-        for (step, (fault, seconds)) in script.into_iter().enumerate() {
-            page.inject(fault);
-            println!("== {protocol} {fault:?} {:?}", page.model.player().notice);
-            for second in 0..seconds {
-                for _ in 0..20 { page.dispatch(Action::Frame(FRAME_MS)); }
-                let view = &page.home().view;
-                let mut names: Vec<String> = view.messages.values().map(|m| { let l = view_model::message_label(view, m, &view_model::message_display(&m.content)); format!("{}{}", l.name, l.values.first().map(|v| v.label.clone()).unwrap_or_default()) }).collect();
-                names.sort(); names.dedup();
-                let nodes: Vec<String> = view.nodes.values().map(|n| format!("v{}:{}-{}", n.status.term.0, n.base.index.0, n.last_index().0)).collect();
-                println!("{second} t{} L{:?} {} eq{} {}", view.at.0 / 1000, view.leader().map(|l| l.0).unwrap_or(0), nodes.join(" "), has_equivocation(view) as u8, names.join(","));
-                shot(&page, &format!("{protocol}-{fault:?}-{step}-{second}"));
-                if !page.model.player().playback.playing { break; }
-            }
         }
     }
 }

@@ -37,6 +37,8 @@ impl Fault {
     pub fn commands(self, view: &View) -> Option<Vec<Command>> {
         let commands = match self {
             Self::CrashLeader => vec![Command::Crash(view.leader()?)],
+            // Without a leader, the repairs alone lead to an election.
+            Self::ReplaceLeader if view.leader().is_none() && !repairs(view).is_empty() => repairs(view),
             Self::ReplaceLeader => {
                 let leader = view.leader().filter(|leader| !view.tabs.contains(*leader))?;
                 with_repairs(view, Command::Crash(leader))

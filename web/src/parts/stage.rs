@@ -398,7 +398,9 @@ struct ToolsProps {
 fn tools_props(Props { view, tool, capabilities, can_undo, can_redo, on_action, .. }: &Props) -> ToolsProps {
     let confirmation = match tool {
         Tool::Select => None,
-        Tool::Partition(side) => Some((words::partition_button_label(side), (1..view.nodes.len()).contains(&side.len()))),
+        Tool::Partition(side) => {
+            Some((words::partition_button_label(side), (1..view.nodes.len()).contains(&side.len())))
+        }
         Tool::Victims(draft) => Some((attacks::confirm_label(draft), draft.command(view).is_some())),
     };
     let is_cut = !view.cut.is_empty();

@@ -70,7 +70,11 @@ pub fn lie_label(view: &View) -> String {
     if view.nodes.values().any(|node| node.is_byzantine) {
         return "Make a second server lie".into();
     }
-    if view.presentation().rotates_leaders { "Make a server lie".into() } else { format!("Make the {} lie", leader_title(view)) }
+    if view.presentation().rotates_leaders {
+        "Make a server lie".into()
+    } else {
+        format!("Make the {} lie", leader_title(view))
+    }
 }
 
 /// The counts of acknowledged writes and of failed safety checks.

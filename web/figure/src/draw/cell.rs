@@ -147,7 +147,12 @@ impl CellStyle {
     }
 
     /// Draws a snapshot that ends at `last_index` in a cell with one line: `1–16: x=6 y=7`.
-    pub fn draw_snapshot_line(self, last_index: LogIndex, contents: Option<&SnapshotContents>, rect: CellRect) -> Shape {
+    pub fn draw_snapshot_line(
+        self,
+        last_index: LogIndex,
+        contents: Option<&SnapshotContents>,
+        rect: CellRect,
+    ) -> Shape {
         let (corner, (width, height)) = rect;
         let max_width = width - PADDING * self.font_size;
         let bold_font = font(BACKGROUND, self.font_size).bold();

@@ -76,6 +76,7 @@ fn draw_face(
     let middle = bounds.center().x;
     let cell_corner = Point::new(middle - cell_width / 2.0, bounds.to.y - cell_height);
     let text_middle = Point::new(middle, bounds.from.y + font_size * LINE_HEIGHT / 2.0);
-    let cell = style.draw_coloured_entry(colour, &value, EntryStage::Uncommitted, (cell_corner, (cell_width, cell_height)));
+    let cell =
+        style.draw_coloured_entry(colour, &value, EntryStage::Uncommitted, (cell_corner, (cell_width, cell_height)));
     Some(Shape::group(vec![label(text_middle, text, text_font), cell.label()]).class("face"))
 }

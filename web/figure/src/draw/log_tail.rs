@@ -27,6 +27,9 @@ const MAX_WIDTH: f64 = 14.2;
 const MIN_CELL_WIDTH: f64 = 3.7;
 const GAP: f64 = 0.2;
 
+/// The minimum width of a column with a snapshot, in the same unit. Two of them fit `1–16: x=6 y=7` on a phone.
+const MIN_SNAPSHOT_WIDTH: f64 = 4.3;
+
 /// The end of one node's log.
 struct LogTail {
     node: NodeId,
@@ -62,8 +65,11 @@ impl LogTailRows {
         for count in (1..=MAX_CELLS).rev() {
             tails = view_model::log_tails(view, count);
             let width = |position: usize| {
+                let has_snapshot =
+                    tails.iter().any(|(_, slots)| matches!(slots.get(position), Some(LogSlot::Compacted)));
+                let min_width = if has_snapshot { MIN_SNAPSHOT_WIDTH } else { MIN_CELL_WIDTH };
                 let values = tails.iter().filter_map(|(_, slots)| slots.get(position)?.value());
-                values.map(|value| CellStyle { term_word, font_size: 1.0 }.width(value)).fold(MIN_CELL_WIDTH, f64::max)
+                values.map(|value| CellStyle { term_word, font_size: 1.0 }.width(value)).fold(min_width, f64::max)
             };
             column_widths = (0..count).map(width).collect();
             if total_width(&column_widths) <= MAX_WIDTH {

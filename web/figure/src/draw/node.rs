@@ -106,7 +106,8 @@ fn draw_second_face(side: f64, ring: RingStyle, radius: f64) -> Shape {
     let bottom = Point::new(0.0, radius);
     let (start, end) = if side < 0.0 { (bottom, top) } else { (top, bottom) };
     let paint = if ring == RingStyle::Crowned { fill(BAD).stroke(BAD, 3.0) } else { tint(BAD, 0.16).stroke(BAD, 2.4) };
-    Shape::path(format!("M{start}A{} 0 0 1 {end}", Point::new(radius, radius)), paint).class("second-face")
+    let half = format!("M{start}A{} 0 0 1 {end}", Point::new(radius, radius));
+    Shape::group(vec![Shape::path(half.clone(), fill(BACKGROUND)), Shape::path(half, paint)]).class("second-face")
 }
 
 fn outline_paint(ring: RingStyle, membership: MemberStatus, colour: Colour) -> Paint {

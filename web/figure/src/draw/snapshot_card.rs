@@ -42,7 +42,8 @@ pub(super) fn draw(
     };
 
     let bold = font(SOFT, font_size).bold();
-    let state = contents.map(|contents| first_fit(wording::snapshot_states(contents), bold, font_size * MAX_STATE_WIDTH));
+    let state =
+        contents.map(|contents| first_fit(wording::snapshot_states(contents), bold, font_size * MAX_STATE_WIDTH));
     let block_height = font_size * if state.is_some() { TWO_LINE_HEIGHT } else { CELL_HEIGHT };
     let mut height = block_height;
     let mut width = bold.width(&state.unwrap_or_default()).max(font(SOFT, font_size * 0.85).width(&title)) + font_size;

@@ -103,7 +103,8 @@ impl Laboratory {
 
     fn fault_buttons(&self) -> Vec<FaultButton> {
         let view = self.player.run().cursor.timeline.end_view();
-        let button = |fault: Fault, id, label| FaultButton { fault, id, label, is_enabled: fault.commands(view).is_some() };
+        let button =
+            |fault: Fault, id, label| FaultButton { fault, id, label, is_enabled: fault.commands(view).is_some() };
         let partition_label = if view.cut.is_empty() { home::CUT } else { home::HEAL };
         vec![
             button(Fault::ReplaceLeader, "crash-leader", home::crash_leader_label(view)),
