@@ -69,6 +69,8 @@ impl Fault {
 pub struct Outage {
     /// The server that is left behind.
     pub node: NodeId,
+    /// The index up to which the others had compacted their logs when the outage began.
+    initial_compaction: LogIndex,
     /// The index up to which the others had compacted their logs when they first passed the end of its log.
     first_compaction: Option<LogIndex>,
 }
@@ -88,22 +90,28 @@ impl Outage {
         };
         let follower = view.nodes.keys().copied().rfind(|id| can_be_left(id) && Some(*id) != view.leader());
         let node = crashed_nodes(view).find(can_be_left).or(follower)?;
-        Some(Self { node, first_compaction: None })
+        Some(Self { node, initial_compaction: compacted_by_all(view), first_compaction: None })
     }
 
-    /// Follows the cluster to `view`, and returns whether only a snapshot can now bring the server up to date.
+    /// Follows the cluster to `view`, and returns whether only a snapshot can now bring the server up to date. The
+    /// others compact at least once more, so that this can be seen even if the server was down already.
     pub fn needs_snapshot(&mut self, view: &View) -> bool {
         let Some(node) = view.nodes.get(&self.node).filter(|node| node.liveness != Liveness::Up) else { return false };
-        let voters = view.members().voters;
-        let peers = view.nodes.iter().filter(|(id, peer)| peer.liveness == Liveness::Up && voters.contains(id));
-        let compacted = peers.map(|(_, peer)| peer.base.index).min().unwrap_or_default();
+        let compacted = compacted_by_all(view);
         if compacted <= node.last_index() {
             return false;
         }
         // A Byzantine protocol keeps the batches since the previous checkpoint for replicas that lag.
         let first_compaction = *self.first_compaction.get_or_insert(compacted);
-        !view.is_bft() || compacted > first_compaction
+        compacted > if view.is_bft() { first_compaction } else { self.initial_compaction }
     }
+}
+
+/// The index up to which all running voters have compacted their logs.
+fn compacted_by_all(view: &View) -> LogIndex {
+    let voters = view.members().voters;
+    let running = view.nodes.iter().filter(|(id, node)| node.liveness == Liveness::Up && voters.contains(id));
+    running.map(|(_, node)| node.base.index).min().unwrap_or_default()
 }
 
 /// The commands that give a healthy cluster the faults of the one in `view`.
