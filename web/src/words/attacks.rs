@@ -73,7 +73,7 @@ pub fn censor_label(client: Endpoint) -> String {
 pub fn victim_prompt(draft: &AttackDraft) -> String {
     let attackers = join_names(&draft.attackers, " and ");
     if draft.attack.splits_nodes() {
-        format!("Select the nodes that see the second face of {attackers}.")
+        format!("Select the nodes that get a different value from {attackers}.")
     } else {
         format!("Select the nodes that hear nothing from {attackers}.")
     }
