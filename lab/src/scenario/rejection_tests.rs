@@ -156,7 +156,7 @@ fn ineffective_byzantine_step_is_rejected() {
         ),
         (
             "node = \"n1\"\nas = [\"censor\"]\nagainst = \"n2\"",
-            "line 9: \"against\" names n2, but none of these attacks targets individual nodes; only \"twins\" and \
+            "line 9: \"against\" names n2, but none of these attacks targets individual nodes; only \"twins\", \"equivocate\" and \
              \"withhold\" do",
         ),
         (

@@ -26,6 +26,9 @@ pub fn live_status((status, on_action): &(LiveStatus, Callback<Action>)) -> Html
     };
     html! {
         <>
+        if !status.fault_buttons.is_empty() {
+            <div class="live-faults">{ for status.fault_buttons.iter().map(fault_button) }</div>
+        }
         <div class={classes!("live-status", episode.is_some().then_some("slow"))}>
             <b data-testid="playback">{ speed }</b>
             <p>
@@ -38,9 +41,6 @@ pub fn live_status((status, on_action): &(LiveStatus, Callback<Action>)) -> Html
                 </button>
             }
         </div>
-        if !status.fault_buttons.is_empty() {
-            <div class="live-faults">{ for status.fault_buttons.iter().map(fault_button) }</div>
-        }
         </>
     }
 }
