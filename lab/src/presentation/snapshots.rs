@@ -97,20 +97,26 @@ impl SnapshotCache {
 }
 
 impl View {
-    /// The replicas that have signed the checkpoint whose state has this digest, according to the certificate that
-    /// `receiver` has accepted. Empty if it has none, or if the protocol does not sign its snapshots.
+    /// The replicas that have signed the checkpoint whose state has this digest, according to the certificate of
+    /// `receiver` or else of any honest node. Empty if there is none, or if the protocol does not sign its snapshots.
     #[must_use]
     pub fn checkpoint_signers(&self, receiver: NodeId, digest: Digest) -> Vec<NodeId> {
-        let stable = match self.nodes.get(&receiver).and_then(|node| node.hard.as_ref()) {
-            Some(AnyHard::Pbft(hard)) => hard.stable.as_ref(),
-            Some(AnyHard::HotStuff(hard)) => hard.stable.as_ref(),
-            Some(AnyHard::Hybrid(hard)) => hard.bft.as_ref().and_then(|pbft| pbft.stable.as_ref()),
-            Some(AnyHard::Raft(_) | AnyHard::Paxos(_)) | None => None,
-        };
-        match stable {
-            Some(stable) if stable.checkpoint.digest == digest => stable.certificate.voters().collect(),
-            Some(_) | None => Vec::new(),
+        // A HotStuff replica stores the certificate only together with the state.
+        let honest_nodes = self.nodes.values().filter(|node| !node.is_byzantine);
+        for node in self.nodes.get(&receiver).into_iter().chain(honest_nodes) {
+            let stable = match &node.hard {
+                Some(AnyHard::Pbft(hard)) => hard.stable.as_ref(),
+                Some(AnyHard::HotStuff(hard)) => hard.stable.as_ref(),
+                Some(AnyHard::Hybrid(hard)) => hard.bft.as_ref().and_then(|pbft| pbft.stable.as_ref()),
+                Some(AnyHard::Raft(_) | AnyHard::Paxos(_)) | None => None,
+            };
+            if let Some(stable) = stable
+                && stable.checkpoint.digest == digest
+            {
+                return stable.certificate.voters().collect();
+            }
         }
+        Vec::new()
     }
 
     /// Caches the contents of a snapshot of node `id`. Must be called before the node's log is compacted.

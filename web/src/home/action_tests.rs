@@ -151,7 +151,7 @@ fn server_that_is_left_behind_gets_a_snapshot() {
         for history in HISTORIES.into_iter().chain([with_liar]).step_by(sweep::stride()) {
             let mut page = page_after(protocol, history);
             let case = format!("{} after {history:?}", page.home().view.name);
-            let node = Outage::new(&page.home().view).expect("a server can be left behind").node;
+            let node = Outage::new(&page.home().view, &[]).expect("a server can be left behind").node;
             page.inject(Fault::LeaveBehind);
 
             // The others show their snapshots in place of their logs.

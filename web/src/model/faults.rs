@@ -6,12 +6,18 @@ use quorumscope_core::quorum::ByzantineQuorum;
 use quorumscope_core::record::{Command, Endpoint};
 use quorumscope_core::types::{LogIndex, NodeId};
 use quorumscope_lab::adversary::Attack;
+use quorumscope_lab::presentation::timeline::{Mark, MarkKind};
 use quorumscope_lab::view::{Liveness, View};
 
 use crate::scene::ring;
 
 /// The most Byzantine nodes: one more than four nodes tolerate.
 const MAX_BYZANTINE: usize = 2;
+
+/// For how many checkpoints a Byzantine protocol keeps its batches for replicas that lag: usually, and at most after
+/// it has served a state transfer.
+const RETAINED_CHECKPOINTS: u32 = 1;
+const PINNED_CHECKPOINTS: u32 = 8;
 
 /// A fault that the visitor can inject or repair.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -51,7 +57,7 @@ impl Fault {
             Self::TogglePartition => vec![Command::Heal],
             Self::AddByzantine => with_repairs(view, add_byzantine_command(view)?),
             Self::LeaveBehind => {
-                let node = Outage::new(view)?.node;
+                let node = node_to_leave_behind(view)?;
                 let mut commands = repairs(view);
                 commands.retain(|command| *command != Command::Restart(node));
                 if !crashed_nodes(view).any(|crashed| crashed == node) {
@@ -71,26 +77,34 @@ pub struct Outage {
     pub node: NodeId,
     /// The index up to which the others had compacted their logs when the outage began.
     initial_compaction: LogIndex,
-    /// The index up to which the others had compacted their logs when they first passed the end of its log.
-    first_compaction: Option<LogIndex>,
+    /// The index of the last compaction that was counted.
+    counted_compaction: LogIndex,
+    /// The number of compactions beyond the end of its log that the server has yet to miss.
+    remaining_compactions: u32,
+    /// Whether the outage must outlast the entries that an earlier state transfer has pinned.
+    pub is_long: bool,
 }
 
 impl Outage {
-    /// Chooses a voter that is already down, or else the last follower. Returns `None` if the others would not be a
-    /// quorum, or cannot be trusted to agree.
-    pub fn new(view: &View) -> Option<Self> {
-        let voters = view.members().voters;
-        let too_few_voters = if view.is_bft() { voters.len() < 4 } else { voters.len() < 3 };
-        if too_few_voters || byzantine_nodes(view).len() >= MAX_BYZANTINE {
-            return None;
-        }
-        let can_be_left = |id: &NodeId| {
-            let is_honest = view.nodes.get(id).is_some_and(|node| !node.is_byzantine);
-            is_honest && voters.contains(id) && !view.tabs.contains(*id)
+    /// Starts the outage of the cluster in `view`, whose run has these `marks`. Returns `None` if no server can be left
+    /// behind.
+    pub fn new(view: &View, marks: &[Mark]) -> Option<Self> {
+        let has_transferred = marks.iter().any(|mark| mark.kind == MarkKind::SnapshotInstalled && mark.at <= view.at);
+        let is_long = has_transferred && view.is_bft() && !view.presentation().rotates_leaders;
+        let remaining_compactions = if is_long {
+            PINNED_CHECKPOINTS + 1
+        } else if view.is_bft() {
+            RETAINED_CHECKPOINTS + 1
+        } else {
+            1
         };
-        let follower = view.nodes.keys().copied().rfind(|id| can_be_left(id) && Some(*id) != view.leader());
-        let node = crashed_nodes(view).find(can_be_left).or(follower)?;
-        Some(Self { node, initial_compaction: compacted_by_all(view), first_compaction: None })
+        Some(Self {
+            node: node_to_leave_behind(view)?,
+            initial_compaction: compacted_by_all(view),
+            counted_compaction: LogIndex::ZERO,
+            remaining_compactions,
+            is_long,
+        })
     }
 
     /// Follows the cluster to `view`, and returns whether only a snapshot can now bring the server up to date. The
@@ -98,13 +112,28 @@ impl Outage {
     pub fn needs_snapshot(&mut self, view: &View) -> bool {
         let Some(node) = view.nodes.get(&self.node).filter(|node| node.liveness != Liveness::Up) else { return false };
         let compacted = compacted_by_all(view);
-        if compacted <= node.last_index() {
-            return false;
+        if compacted > node.last_index().max(self.counted_compaction) {
+            self.counted_compaction = compacted;
+            self.remaining_compactions = self.remaining_compactions.saturating_sub(1);
         }
-        // A Byzantine protocol keeps the batches since the previous checkpoint for replicas that lag.
-        let first_compaction = *self.first_compaction.get_or_insert(compacted);
-        compacted > if view.is_bft() { first_compaction } else { self.initial_compaction }
+        self.remaining_compactions == 0 && compacted > self.initial_compaction
     }
+}
+
+/// A voter that is already down, or else the last follower. Returns `None` if the others would not be a quorum, or
+/// cannot be trusted to agree.
+fn node_to_leave_behind(view: &View) -> Option<NodeId> {
+    let voters = view.members().voters;
+    let too_few_voters = if view.is_bft() { voters.len() < 4 } else { voters.len() < 3 };
+    if too_few_voters || byzantine_nodes(view).len() >= MAX_BYZANTINE {
+        return None;
+    }
+    let can_be_left = |id: &NodeId| {
+        let is_honest = view.nodes.get(id).is_some_and(|node| !node.is_byzantine);
+        is_honest && voters.contains(id) && !view.tabs.contains(*id)
+    };
+    let follower = view.nodes.keys().copied().rfind(|id| can_be_left(id) && Some(*id) != view.leader());
+    crashed_nodes(view).find(can_be_left).or(follower)
 }
 
 /// The index up to which all running voters have compacted their logs.

@@ -20,12 +20,15 @@ const COMPACTION_REST_MS: f64 = 2_000.0;
 /// The cursor moves by at most this much between two checks, so that it stops right after the compaction.
 const CHECK_INTERVAL: Micros = Micros(8_000.0);
 
+/// The speed of a long outage relative to real time. Any other passes in real time.
+const LONG_OUTAGE_SPEED: f64 = 3.0;
+
 /// The speed after the restart relative to the chosen one: while the state is in flight, and otherwise.
 const TRANSFER_SPEED: f64 = 0.6;
 const CATCH_UP_SPEED: f64 = 3.0;
 
 /// The longest outage and the longest catch-up, in the time of the run. They end the action if the cluster is stuck.
-const MAX_OUTAGE: Micros = Micros(10_000_000.0);
+const MAX_OUTAGE: Micros = Micros(15_000_000.0);
 const MAX_CATCH_UP: Micros = Micros(500_000.0);
 
 /// The progress of the action.
@@ -83,7 +86,8 @@ impl LeaveBehind {
     }
 
     fn skip_writes(&mut self, player: &mut Player, frame_ms: f64) {
-        let frame_end = (self.time + Speed::REAL.span(frame_ms)).min(player.run().cursor.known_until);
+        let factor = if self.outage.is_long { LONG_OUTAGE_SPEED } else { 1.0 };
+        let frame_end = (self.time + Speed::REAL.span(frame_ms) * factor).min(player.run().cursor.known_until);
         while self.time < frame_end {
             self.time = (self.time + CHECK_INTERVAL).min(frame_end);
             player.advance(self.time);

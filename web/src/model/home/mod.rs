@@ -208,7 +208,8 @@ impl Home {
         let Some(commands) = fault.commands(&cursor.view) else { return Vec::new() };
         self.leave_behind = None;
         if fault == Fault::LeaveBehind && !self.player.is_computing() {
-            self.leave_behind = Outage::new(&cursor.view).map(|outage| LeaveBehind::new(outage, cursor.time));
+            let outage = Outage::new(&cursor.view, cursor.timeline.marks());
+            self.leave_behind = outage.map(|outage| LeaveBehind::new(outage, cursor.time));
             self.player.playback.playing = true;
         }
         self.inject(commands)

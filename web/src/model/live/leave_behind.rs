@@ -13,7 +13,7 @@ use crate::model::faults::Outage;
 const REST_MS: f64 = 2_500.0;
 
 /// The pause between two writes, in milliseconds.
-const WRITE_INTERVAL_MS: f64 = 200.0;
+const WRITE_INTERVAL_MS: f64 = 150.0;
 
 /// The number of writes after which the nodes are told to take a snapshot.
 const WRITES_PER_SNAPSHOT: u32 = 8;

@@ -115,9 +115,10 @@ impl Laboratory {
 
     /// Injects `fault` into the present state of a teaching cluster, and follows the stream to show its effects.
     pub(super) fn inject_live_fault(&mut self, fault: Fault) -> Vec<Effect> {
-        let view = self.player.run().cursor.timeline.end_view();
+        let timeline = &self.player.run().cursor.timeline;
+        let view = timeline.end_view();
         let Some(commands) = fault.commands(view) else { return Vec::new() };
-        let outage = if fault == Fault::LeaveBehind { Outage::new(view) } else { None };
+        let outage = if fault == Fault::LeaveBehind { Outage::new(view, timeline.marks()) } else { None };
         // Byzantine replicas suspect their leader only while a request waits.
         let needs_write = view.is_bft() && outage.is_none();
         self.live.leave_behind = outage.map(LeaveBehind::new);
