@@ -50,7 +50,7 @@ pub(super) fn apply_attack<P: Attackable>(
     count_attack: &mut dyn FnMut(Attack),
 ) {
     match attack {
-        Attack::Twins | Attack::Censor | Attack::FalseReply => out.push(outgoing),
+        Attack::Twins | Attack::Equivocate | Attack::Censor | Attack::FalseReply => out.push(outgoing),
         Attack::Silent => count_attack(attack),
         Attack::Withhold if node.plan.is_victim(outgoing.to) => count_attack(attack),
         Attack::Withhold => out.push(outgoing),
@@ -181,6 +181,8 @@ impl<P: Attackable> ByzantineNode<P> {
             return None;
         }
         let (_, signer) = self.plan.signers.iter().find(|(node, _)| *node == self.me)?;
-        Some(falsify_reply(cluster, reply, signer.as_ref(), &mut self.rng))
+        let forgery = falsify_reply(cluster, reply, signer.as_ref(), &mut self.rng);
+        // A false view would send the client's next request to another node, and an equivocating leader needs it.
+        if forgery.view != reply.view && self.plan.uses(Attack::Equivocate) { None } else { Some(forgery) }
     }
 }

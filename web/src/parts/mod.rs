@@ -5,7 +5,6 @@
 //! present the scenario, and `help` renders the symbol legend.
 
 pub mod activity;
-pub mod attacks;
 pub mod bar;
 pub mod board;
 pub mod canvas;

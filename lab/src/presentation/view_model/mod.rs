@@ -44,7 +44,7 @@ pub use log_notes::{LogNote, log_note_legend, log_notes};
 pub use messages::message_display;
 pub use new_view::{NewViewTable, Report, ReportColumn, new_view_table};
 pub use nodes::{
-    ByzantineVoters, RingStyle, RoleDisplay, available_attacks, bare_role, byzantine_voters, member_status_label,
+    ByzantineVoters, RingStyle, RoleDisplay, attack_description, bare_role, byzantine_voters, member_status_label,
     membership_label, possible_victims, role_display, short_role, status_label, targeted_endpoints, term_label,
     timer_label, with_byzantine_remarks,
 };

@@ -4,16 +4,15 @@
 //! and the request, filled for a request and hollow for a response. Several messages look like a stack, and have a count.
 
 use quorumscope_lab::presentation::view_model::{Glyph, MessageDisplay, MessageKind, MessageLabel, ShownValue};
-use quorumscope_lab::view::{MessageView, View};
+use quorumscope_lab::view::View;
 
-use super::cell::{CELL_HEIGHT, CellStyle, EntryStage, TWO_LINE_HEIGHT, carried_snapshot};
+use super::cell::{CELL_HEIGHT, CellStyle, EntryStage};
 use super::cluster::Details;
-use super::text_fit::first_fit;
-use super::wording;
+use super::snapshot_card;
 use crate::scene::bundle::{Bundle, MessageKey};
 use crate::scene::geometry::{Lane, Point};
 use crate::scene::layout::Layout;
-use crate::shape::colour::{BACKGROUND, SOFT};
+use crate::shape::colour::{BACKGROUND, BAD, SOFT};
 use crate::shape::{Bounds, Colour, Shape, bounding_box, fill, font};
 
 /// The maximum width of a value or a name, in multiples of the font size.
@@ -65,9 +64,9 @@ impl Card {
 }
 
 impl CardPainter<'_> {
-    /// The colour of the messages' term.
+    /// The colour of the messages' term, or that of a failure if they are false.
     pub fn colour(self, bundle: &Bundle) -> Colour {
-        self.details.colour(self.view, bundle.display.term)
+        if bundle.label.is_false { BAD } else { self.details.colour(self.view, bundle.display.term) }
     }
 
     /// Draws a bundle without a label.
@@ -115,7 +114,7 @@ impl CardPainter<'_> {
         let (mut shapes, size) = if display.snapshot.is_some()
             && let Some(message) = self.view.messages.get(&bundle.keys[0])
         {
-            let (block, size) = draw_snapshot(self.view, message, display, style);
+            let (block, size) = snapshot_card::draw(self.view, message, display, style);
             (vec![block], size)
         } else if label.values.is_empty() {
             let name = match &label.request {
@@ -209,21 +208,4 @@ fn draw_values(label: &MessageLabel, style: CellStyle, lane_length: f64) -> (Vec
         width += width_of(&overflow) + 2.0;
     }
     (vec![Shape::placed(Point::new(1.0 - width / 2.0, -height / 2.0), 1.0, cells)], (width - 2.0, height))
-}
-
-/// Draws the snapshot that a message carries, and returns its size.
-fn draw_snapshot(
-    view: &View,
-    message: &MessageView,
-    display: &MessageDisplay,
-    style: CellStyle,
-) -> (Shape, (f64, f64)) {
-    let (title, contents) = carried_snapshot(view, message, display);
-    let bold = font(SOFT, style.font_size).bold();
-    let state =
-        contents.map(|contents| first_fit(wording::snapshot_states(contents), bold, style.font_size * MAX_TEXT_WIDTH));
-    let height = style.font_size * if state.is_some() { TWO_LINE_HEIGHT } else { CELL_HEIGHT };
-    let width = bold.width(&state.unwrap_or_default()).max(font(SOFT, style.font_size).width(title)) + style.font_size;
-    let block = (Point::new(-width / 2.0, -height / 2.0), (width, height));
-    (style.draw_snapshot(&[title.into()], contents, block), (width, height))
 }

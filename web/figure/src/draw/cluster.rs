@@ -13,7 +13,7 @@ use super::labels::{LabelContent, NodeLabel};
 use super::log_tail::LogTailRows;
 use super::node_tallies::NodeTallies;
 use super::traffic::LabelHistory;
-use super::{client, failure, labels, node, node_set, violation};
+use super::{client, faces, failure, labels, node, node_set, violation};
 use crate::scene::bundle::{self, Bundle};
 use crate::scene::geometry::Point;
 use crate::scene::glyph;
@@ -107,6 +107,7 @@ impl ClusterPicture {
         }
 
         let PlacedLabels { labels, requests, mut occupancy } = placed;
+        let faces = faces::draw(view, &layout, details, &mut occupancy);
         let violation = violation::draw(view, &layout, details, stale.as_ref(), &mut occupancy);
         let sets =
             if details.quorums { node_set::draw(view, &layout, details, &mut occupancy) } else { Layers::default() };
@@ -124,7 +125,7 @@ impl ClusterPicture {
             quorum_checks: layout.sides.iter().map(|side| sides::check_quorum(view, &side.nodes, weakened)).collect(),
             has_captions: details.commits || !weakened,
             below: [sets.below, tally_layers.below, failures.below, violation.below].concat(),
-            above: [requests, tally_layers.above, sets.above, failures.above, violation.above].concat(),
+            above: [requests, faces, tally_layers.above, sets.above, failures.above, violation.above].concat(),
             layout,
             details,
             occupancy,

@@ -14,6 +14,7 @@ mod client;
 pub mod cluster;
 mod compared;
 mod details;
+mod faces;
 pub mod failure;
 mod film;
 mod label_plan;
@@ -31,6 +32,7 @@ pub mod round;
 mod round_margin;
 #[cfg(test)]
 mod round_tests;
+mod snapshot_card;
 mod svg;
 pub mod tab;
 mod tally;

@@ -5,7 +5,7 @@
 
 use quorumscope_core::record::Endpoint;
 use quorumscope_core::types::RecordId;
-use quorumscope_lab::presentation::view_model::{self, MessageDisplay, MessageLabel};
+use quorumscope_lab::presentation::view_model::{self, Glyph, MessageDisplay, MessageLabel};
 use quorumscope_lab::view::{MessageView, View};
 
 use super::motion::{self, Micros, Pace};
@@ -68,8 +68,11 @@ impl Bundle {
     /// Creates a bundle of one message.
     #[must_use]
     pub fn single(view: &View, key: MessageKey, message: &MessageView) -> Self {
-        let display = view_model::message_display(&message.content);
+        let mut display = view_model::message_display(&message.content);
         let label = view_model::message_label(view, message, &display);
+        if label.is_false {
+            display.glyph = Some(Glyph::Minus);
+        }
         Self { from: message.from, to: message.to, held: message.held, keys: vec![key], display, label }
     }
 
@@ -132,6 +135,7 @@ impl Bundle {
             && self.display.term == other.display.term
             && self.display.glyph == other.display.glyph
             && self.display.snapshot == other.display.snapshot
+            && self.label.is_false == other.label.is_false
     }
 
     /// Adds the messages of `later`, and keeps only what is true of all messages in the label.
