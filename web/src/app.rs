@@ -419,7 +419,8 @@ impl App {
     fn laboratory_page(&self) -> Html {
         let model = &self.model;
         let shown_views = model.shown_views();
-        let shows_two_views = shown_views == Views::Both || (shown_views.has_lower_view() && model.preferences.fits_two_views);
+        let shows_two_views =
+            shown_views == Views::Both || (shown_views.has_lower_view() && model.preferences.fits_two_views);
         let views_class = match shown_views {
             Views::Both | Views::Lanes if shows_two_views => "both",
             Views::Both | Views::Ring | Views::Lanes | Views::Round => "ring-only",
@@ -459,7 +460,7 @@ impl App {
                     { self.timeline() }
                     if model.laboratory.is_editing() { { self.step_lane() } }
                 </footer>
-                <p class="aloud" aria-live="polite" data-testid="narration">{ &model.player().narration }</p>
+                { self.live_region() }
                 if model.is_blank { { self.blank_overlay() } }
                 <Glossary />
             </div>

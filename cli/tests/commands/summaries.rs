@@ -28,7 +28,10 @@ fn summary_names_the_successor_under_every_protocol() {
         assert!(printed.contains(&format!("{protocol}, 4 nodes")), "{printed}");
         let (before, after) = printed.split_once(" crashed\n").expect(&printed);
         for part in [before, after] {
-            assert!(part.contains(" leads ") || part.contains(" became leader "), "{printed}");
+            assert!(
+                [" leads ", " became leader ", " became primary "].iter().any(|verb| part.contains(verb)),
+                "{printed}"
+            );
         }
     }
 }

@@ -138,6 +138,13 @@ impl Description {
         self
     }
 
+    /// Gives the placeholder `name` another value, if it has one.
+    pub(crate) fn rebind(&mut self, name: &str, new_value: &str) {
+        for (_, value) in self.values.iter_mut().filter(|(bound_name, _)| *bound_name == name) {
+            *value = new_value.into();
+        }
+    }
+
     /// Defines the placeholder `name` by expanding `template` with the values set so far.
     pub(crate) fn bind_clause(&mut self, name: &'static str, template: &str) -> &mut Self {
         if self.wants_text {
@@ -164,14 +171,14 @@ impl Description {
         self
     }
 
-    /// Sets the event-list line and marks it to be announced by screen readers.
+    /// Sets the event-list line of a notable event.
     pub(crate) fn set_headline(&mut self, template: &'static str) -> &mut Self {
         self.line = Some((Importance::Headline, template));
         self.headline_kind = template;
         self
     }
 
-    /// Sets the event-list line without announcing it.
+    /// Sets the event-list line of a routine event.
     pub(crate) fn set_detail_line(&mut self, template: &'static str) -> &mut Self {
         self.line = Some((Importance::Detail, template));
         self

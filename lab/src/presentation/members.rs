@@ -12,7 +12,7 @@ use quorumscope_core::types::{LogIndex, NodeId, Term};
 use super::view_model::{self, RoleDisplay};
 use crate::check::property;
 use crate::protocols::ProtocolName;
-use crate::view::{Liveness, NodeView, View};
+use crate::view::{Liveness, NodeView, View, Violation};
 
 /// A node's membership status in a configuration.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -110,6 +110,19 @@ impl View {
     #[must_use]
     pub fn checked_properties(&self) -> &'static [&'static str] {
         property::checked_in(self.protocol_name())
+    }
+
+    /// The violation that the picture and its caption name: the first disagreement between nodes, or else the first
+    /// violation of a property from the Raft paper, or else the first violation.
+    #[must_use]
+    pub fn main_violation(&self) -> Option<&Violation> {
+        const DISAGREEMENTS: &[&str] = &[property::AGREEMENT, property::STATE_MACHINE_SAFETY];
+        const RAFT_PROPERTIES: &[&str] =
+            &[property::ELECTION_SAFETY, property::LEADER_COMPLETENESS, property::LOG_MATCHING];
+        let first_of = |properties: &[&str]| {
+            self.violations.iter().find(|violation| properties.contains(&violation.property.as_str()))
+        };
+        first_of(DISAGREEMENTS).or(first_of(RAFT_PROPERTIES)).or(self.violations.first())
     }
 
     /// The run's mechanism for membership changes.

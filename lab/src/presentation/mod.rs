@@ -8,6 +8,7 @@ pub mod lanes;
 pub mod members;
 pub mod milestone;
 pub mod narrate;
+pub mod narration;
 pub mod operator;
 pub mod paper;
 pub mod present;

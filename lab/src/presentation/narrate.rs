@@ -1,7 +1,7 @@
 //! One-line summaries for the event list.
 //!
 //! Most records have no line, because the animation already shows events such as message deliveries. A line is either a
-//! headline (announced through an ARIA live region) or a detail (only listed). `explanation` has the full texts.
+//! headline, which the list emphasizes, or a detail. `explanation` has the full texts, and `narration` the captions.
 
 use quorumscope_core::record::Record;
 use quorumscope_core::types::RecordId;
@@ -12,9 +12,9 @@ use crate::protocols::ProtocolName;
 /// The importance of a line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Importance {
-    /// Shown in the event list only.
+    /// A routine event.
     Detail,
-    /// Also announced by screen readers.
+    /// A notable event.
     Headline,
 }
 

@@ -436,7 +436,7 @@ fn describe_cut_links(cut: &[(Endpoint, Endpoint)], nodes: &[NodeId]) -> String 
 }
 
 /// The sides of a partition, smallest first; `None` if the cuts between nodes are not exactly a partition.
-fn partition_sides(cut: &[(Endpoint, Endpoint)]) -> Option<Vec<Vec<NodeId>>> {
+pub(super) fn partition_sides(cut: &[(Endpoint, Endpoint)]) -> Option<Vec<Vec<NodeId>>> {
     let as_node_pair = |link: &(Endpoint, Endpoint)| match *link {
         (Endpoint::Node(from), Endpoint::Node(to)) => Some((from, to)),
         _ => None,

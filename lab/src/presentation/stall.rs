@@ -4,6 +4,7 @@
 //! with the reason. `members` determines the voters.
 
 use quorumscope_core::internal::small_sort;
+use quorumscope_core::membership::Membership;
 use quorumscope_core::quorum::{ByzantineQuorum, Majority, QuorumSystem as _};
 use quorumscope_core::record::Endpoint;
 use quorumscope_core::types::{NodeId, TimeDelta};
@@ -45,15 +46,9 @@ impl View {
     pub fn explain_stall(&self) -> Option<String> {
         let members = self.members();
         let voters = small_sort::distinct(members.voters.iter().chain(&members.outgoing).copied());
-        let byzantine_quorum = if self.is_bft() { Some(ByzantineQuorum::new(&members.voters, false)) } else { None };
-        let majority = Majority::new(&members, false);
-
         let available_voters =
             |peer: NodeId| voters.iter().copied().filter(move |voter| self.find_obstacle(peer, *voter).is_none());
-        let has_quorum = |peer: NodeId| match &byzantine_quorum {
-            Some(quorum) => quorum.is_quorum(available_voters(peer)),
-            None => majority.is_quorum(|voter| self.find_obstacle(peer, voter).is_none()),
-        };
+        let has_quorum = |peer: NodeId| self.is_quorum(&members, &|voter| self.find_obstacle(peer, voter).is_none());
         if voters.iter().any(|voter| has_quorum(*voter)) {
             return None;
         }
@@ -61,13 +56,13 @@ impl View {
         // Report from the perspective of the voter that is closest to a quorum.
         let best_connected_voter = voters.iter().rev().max_by_key(|voter| available_voters(**voter).count())?;
         let available_count = available_voters(*best_connected_voter).count();
-        let needed = byzantine_quorum.map_or(majority.needed(), |quorum| quorum.needed());
+        let needed = self.quorum_size(&members);
 
         let mut text = if members.is_joint() {
             text!(
                 "A decision needs a majority of {new} and a majority of {old}, but too few are available.",
-                new = members.voters,
-                old = members.outgoing
+                new = self.tabs.display_names(&members.voters),
+                old = self.tabs.display_names(&members.outgoing)
             )
         } else {
             text!(
@@ -93,10 +88,41 @@ impl View {
             let affected: Vec<NodeId> =
                 unavailable.iter().filter(|(_, obstacle)| *obstacle == reason).map(|(node, _)| *node).collect();
             if !affected.is_empty() {
-                text.push_str(&text!(template, nodes = affected, with = best_connected_voter));
+                let with = self.tabs.display_name(Endpoint::Node(*best_connected_voter));
+                text.push_str(&text!(template, nodes = self.tabs.display_names(&affected), with));
             }
         }
         Some(text)
+    }
+
+    /// The running members that cannot exchange messages with a quorum.
+    pub(super) fn nodes_without_quorum(&self) -> Vec<NodeId> {
+        let members = self.members();
+        let mut nodes = Vec::new();
+        for (id, node) in &self.nodes {
+            let is_reachable = |voter| matches!(self.find_obstacle(*id, voter), None | Some(Obstacle::NewerLog));
+            if node.liveness == Liveness::Up && members.contains(*id) && !self.is_quorum(&members, &is_reachable) {
+                nodes.push(*id);
+            }
+        }
+        nodes
+    }
+
+    /// The number of the voters of `members` that form a quorum. In a joint configuration it counts the new ones.
+    pub(super) fn quorum_size(&self, members: &Membership) -> u32 {
+        if self.is_bft() {
+            ByzantineQuorum::new(&members.voters, false).needed()
+        } else {
+            Majority::new(members, false).needed()
+        }
+    }
+
+    fn is_quorum(&self, members: &Membership, takes_part: &dyn Fn(NodeId) -> bool) -> bool {
+        if !self.is_bft() {
+            return Majority::new(members, false).is_quorum(takes_part);
+        }
+        let participants = members.voters.iter().copied().filter(|voter| takes_part(*voter));
+        ByzantineQuorum::new(&members.voters, false).is_quorum(participants)
     }
 
     /// Why `voter` cannot form a quorum together with `peer`, if there is an obstacle.

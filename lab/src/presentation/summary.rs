@@ -1,7 +1,8 @@
 //! Summarizes a run in a few lines.
 //!
-//! A [`Summary`] ranks the lines of `narrate`, and [`select`] keeps the best. Each repetition of a kind of event ranks
-//! lower than the previous one, so that a hundred requests do not hide one crash.
+//! A [`Summary`] ranks the narrator's episodes, the responses to clients, and the headlines of the remaining records.
+//! [`select`] keeps the best. Each repetition of a kind of event ranks lower than the previous one, so that a hundred
+//! requests do not hide one crash.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -13,13 +14,15 @@ use quorumscope_core::record::{
 use quorumscope_core::replica::evidence;
 use quorumscope_core::types::{ClientId, NodeId, RequestNumber, Term, Time};
 
-use super::describe::{Description, Succession};
+use super::describe::Description;
 use super::narrate;
+use super::narration::{Conditions, Episode, Narrator, Topic};
 use super::operator::OperatorOutcome;
 use super::record::describe_result;
 use super::timeline::MarkKind;
 use crate::protocols::ProtocolName;
 use crate::text::text;
+use crate::view::View;
 
 /// The rank of the first fault, leader change or other turning point of its kind.
 pub const MAJOR_RANK: usize = 1;
@@ -32,6 +35,9 @@ const MINOR_RANK: usize = 6;
 
 /// This many successive leaders share a rank, because an omitted one makes the events after it hard to follow.
 const LEADERS_PER_RANK: usize = 3;
+
+/// The narrator remembers between one and two times this many records.
+const NARRATED_RECORDS: u64 = 16_384;
 
 /// One line of a summary.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -48,6 +54,7 @@ pub struct SummaryEvent {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum EventKind {
     Leader,
+    Episode(Topic),
     Cut,
     Heal,
     Condition(ConditionKind),
@@ -70,6 +77,15 @@ pub fn select(events: &[SummaryEvent], count: usize) -> Vec<&SummaryEvent> {
 /// Violations, epochs (`voters`) and responses to an operator (`operator`) are left to the caller.
 #[derive(Default)]
 pub struct Summary {
+    narrator: Narrator,
+    /// The roles, the faults and the voters. It has no logs and no messages, because an outline lacks them.
+    view: View,
+    /// The number of records that the narrator has read.
+    narrated_count: u64,
+    /// The position in `events` of each episode, by the position of its first record.
+    episode_lines: BTreeMap<u64, usize>,
+    /// The leader that the narrator has just announced, until its status follows.
+    announced_leader: Option<NodeId>,
     /// The run's first record, which lists the nodes.
     began_record: Option<Record>,
     /// The time and the operation of each request that has no result yet.
@@ -84,8 +100,6 @@ pub struct Summary {
     last_leader: Option<usize>,
     /// The position in `events` of the latest list of cut links.
     last_cut: Option<usize>,
-    /// The position in `events` of the latest headline about a node's own event, and that node.
-    last_announcement: Option<(usize, NodeId)>,
     /// Whether a leader was named since the last turning point.
     has_named_leader: bool,
     /// The number of responses since the last turning point.
@@ -95,7 +109,9 @@ pub struct Summary {
 impl Summary {
     /// Adds the run's next record.
     pub fn push(&mut self, record: &Record, protocol: ProtocolName) {
-        if let Body::Began(_) = &record.body {
+        if let Some(episode) = self.narrate(record) {
+            self.add_episode(episode, protocol);
+        } else if let Body::Began(_) = &record.body {
             self.began_record = Some(record.clone());
         } else if let Body::RequestSent { client, number, operation, .. } = &record.body {
             if !operation.opens_session() {
@@ -134,6 +150,47 @@ impl Summary {
         self.events
     }
 
+    /// Returns the episode that `record` begins or continues. Faults keep the terms of the scenario file instead.
+    fn narrate(&mut self, record: &Record) -> Option<Episode> {
+        if !is_about_nodes(record) {
+            return None;
+        }
+        let position = self.narrated_count;
+        self.narrated_count += 1;
+        if position.is_multiple_of(NARRATED_RECORDS) {
+            self.narrator.forget_before(position.saturating_sub(NARRATED_RECORDS));
+        }
+        self.narrator.observe(position, record, &self.view);
+        self.view.fold(record);
+
+        // The records do not say which rules are on, so the lines must not rely on any.
+        let conditions = Conditions { has_rules_off: true, ..Conditions::default() };
+        let episode = self.narrator.episode_of(position, &self.view, conditions)?;
+        let is_reported_otherwise = matches!(episode.topic, Topic::Fault | Topic::Reconfiguration);
+        if is_reported_otherwise { None } else { Some(episode) }
+    }
+
+    fn add_episode(&mut self, episode: Episode, protocol: ProtocolName) {
+        let Episode { position, at, topic, new_leader, text } = episode;
+        if let Some(earlier) = self.episode_lines.get(&position).and_then(|line| self.events.get_mut(*line)) {
+            earlier.text = text;
+            return;
+        }
+        self.episode_lines.insert(position, self.events.len());
+
+        if new_leader.is_none() {
+            let rank = if matches!(topic, Topic::SnapshotTransfer | Topic::Lie) { MAJOR_RANK } else { MINOR_RANK };
+            return self.add_event(at, EventKind::Episode(topic), text, rank);
+        }
+        if !protocol.presentation().rotates_leaders {
+            self.last_leader = Some(self.events.len());
+        }
+        self.announced_leader = new_leader;
+        self.has_named_leader = true;
+        self.response_count = 0;
+        self.add_event(at, EventKind::Leader, text, MAJOR_RANK);
+    }
+
     fn add_response(&mut self, at: Time, text: String) {
         self.events.push(SummaryEvent { at, text, rank: RESPONSE_RANK + self.response_count });
         self.response_count += 1;
@@ -144,18 +201,11 @@ impl Summary {
         let Some(node) = record.node else { return };
         let presentation = protocol.presentation();
         let is_routine = presentation.rotates_leaders && self.has_named_leader;
-        if !self.named_leaders.insert((node, term)) || is_routine {
+        let is_announced = self.announced_leader.take_if(|leader| *leader == node).is_some();
+        if !self.named_leaders.insert((node, term)) || is_routine || is_announced {
             return;
         }
         self.has_named_leader = true;
-
-        // This line replaces the node's own announcement.
-        if let Some((position, announcer)) = self.last_announcement.take()
-            && announcer == node
-            && position + 1 == self.events.len()
-        {
-            self.events.pop_if(|last| last.at == record.at && last.rank >= MINOR_RANK);
-        }
 
         let term_noun = presentation.term_noun;
         let text = if presentation.rotates_leaders {
@@ -181,7 +231,6 @@ impl Summary {
             {
                 return;
             }
-            self.last_announcement = record.node.map(|node| (self.events.len(), node));
         }
 
         if matches!(record.body, Body::LinksCut { .. }) {
@@ -195,9 +244,6 @@ impl Summary {
             self.last_cut = Some(self.events.len());
         }
 
-        if Description::facts(record).is_some_and(|facts| matches!(facts.succession, Some(Succession::Elected(_)))) {
-            self.last_leader = Some(self.events.len());
-        }
         if matches!(record.body, Body::ConditionChanged { .. }) {
             self.add_event(record.at, kind, text, CONDITION_RANK);
         } else if is_turning_point(record) {
@@ -244,16 +290,40 @@ fn event_kind(record: &Record, headline_kind: &'static str) -> EventKind {
     }
 }
 
+/// Whether an outline has `record`, and it may change a node's role, its faults or the voters.
+fn is_about_nodes(record: &Record) -> bool {
+    matches!(
+        record.body,
+        Body::Began(_)
+            | Body::Started { .. }
+            | Body::Event(_)
+            | Body::Status(_)
+            | Body::Crashed { .. }
+            | Body::Halted { .. }
+            | Body::Paused
+            | Body::Resumed
+            | Body::LinksCut { .. }
+            | Body::BecameByzantine { .. }
+    )
+}
+
 fn is_omitted(record: &Record) -> bool {
     let is_routine = matches!(record.body, Body::Ended | Body::Decided { .. });
     let is_reported_elsewhere = matches!(record.body, Body::Violated { .. } | Body::Event(Event::Epoch(_)));
-    is_routine || is_reported_elsewhere || OperatorOutcome::from_record(record).is_some()
+    is_routine || is_reported_elsewhere || is_narrated(record) || OperatorOutcome::from_record(record).is_some()
 }
 
-/// Whether a record with a headline is a fault, or changes who leads or takes part.
+/// Whether `record` is a step of a leader change, a snapshot or a lie. The narrator tells each such step only once.
+fn is_narrated(record: &Record) -> bool {
+    let Some(facts) = Description::facts(record) else { return false };
+    facts.succession.is_some()
+        || matches!(facts.mark, Some(MarkKind::SnapshotTaken | MarkKind::SnapshotSent | MarkKind::SnapshotInstalled))
+        || matches!(record.body, Body::Event(Event::Evidence(evidence::Event::Found(_))))
+}
+
+/// Whether a record with a headline is a fault, or changes who takes part.
 fn is_turning_point(record: &Record) -> bool {
     let Some(facts) = Description::facts(record) else { return true };
-    matches!(facts.succession, Some(Succession::Elected(_) | Succession::SteppedDown(_) | Succession::GaveUp))
-        || matches!(facts.mark, Some(MarkKind::SnapshotInstalled | MarkKind::Switch | MarkKind::Return))
+    matches!(facts.mark, Some(MarkKind::Switch | MarkKind::Return))
         || matches!(record.body, Body::Event(Event::Evidence(evidence::Event::Convicted(_))))
 }

@@ -9,6 +9,7 @@ use quorumscope_core::replica::evidence;
 use quorumscope_core::types::{ClientId, NodeId, RequestNumber, Time, TimeDelta};
 use quorumscope_core::wire::MAX_MEMBERS;
 
+use super::view_model::client_name;
 use crate::protocols::replica::describe::describe_offence;
 use crate::view::{NodeView, Rejection, RejectionReason, TabsView, View};
 
@@ -41,25 +42,17 @@ impl TabsView {
         if name.is_empty() { None } else { Some(name.as_str()) }
     }
 
-    /// Replaces each ID in `text`, such as `n5`, with its user's name. `quote` escapes a name.
+    /// The name that the picture shows: that of a tab's user or of a simulated client, or else the ID.
     #[must_use]
-    pub fn with_names(&self, text: &str, quote: fn(&str) -> String) -> String {
-        let is_separator = |character: char| !character.is_alphanumeric();
-        let name_of = |word: &str| match word.split_at_checked(1)? {
-            ("n", number) => self.name(Endpoint::Node(NodeId(number.parse().ok()?))),
-            ("c", number) => self.name(Endpoint::Client(ClientId(number.parse().ok()?))),
-            _ => None,
-        };
-        let mut renamed_text = String::new();
-        for piece in text.split_inclusive(is_separator) {
-            let word = piece.trim_end_matches(is_separator);
-            match name_of(word) {
-                Some(name) => renamed_text.push_str(&quote(name)),
-                None => renamed_text.push_str(word),
-            }
-            renamed_text.push_str(&piece[word.len()..]);
-        }
-        renamed_text
+    pub fn display_name(&self, endpoint: Endpoint) -> String {
+        let simulated_name = if let Endpoint::Client(client) = endpoint { client_name(client) } else { None };
+        self.name(endpoint).or(simulated_name).map_or_else(|| endpoint.to_string(), String::from)
+    }
+
+    /// The display names of `nodes`, separated by commas.
+    pub(crate) fn display_names(&self, nodes: &[NodeId]) -> String {
+        let names: Vec<String> = nodes.iter().map(|node| self.display_name(Endpoint::Node(*node))).collect();
+        names.join(", ")
     }
 
     pub(super) fn set_roster(&mut self, roster: &Roster) {
@@ -95,7 +88,7 @@ impl Rejection {
     /// Returns what was rejected, and why. Both texts call a tab by the name in `tabs`.
     #[must_use]
     pub fn describe(&self, tabs: &TabsView) -> (String, String) {
-        let from = tabs.name(Endpoint::Node(self.from)).map_or_else(|| self.from.to_string(), String::from);
+        let from = tabs.display_name(Endpoint::Node(self.from));
         let (subject, reason) = match &self.reason {
             RejectionReason::InvalidSignature => ("A message from", "a signature in it is invalid".into()),
             RejectionReason::ConflictingPrePrepare => {
@@ -200,9 +193,11 @@ mod tests {
     }
 
     #[test]
-    fn names_replace_whole_ids_once() {
-        let renamed_text = view_with_tabs().tabs.with_names("n4's n2→n3, n41 on4 é c5000001", str::to_owned);
-        assert_eq!(renamed_text, "Ada's n4→n3, n41 on4 é Zoë");
+    fn display_name_falls_back_to_id() {
+        let tabs = view_with_tabs().tabs;
+        assert_eq!(tabs.display_names(&[1, 2, 3, 4].map(NodeId)), "n1, n4, n3, Ada");
+        let clients = [PHONE, ClientId(1), ClientId(99)];
+        assert_eq!(clients.map(|client| tabs.display_name(Endpoint::Client(client))), ["Zoë", "Ann", "c99"]);
     }
 
     #[test]

@@ -160,7 +160,14 @@ impl Timeline {
 
     /// Adds records at the end.
     pub fn push(&mut self, records: Vec<Record>) {
+        self.push_observed(records, &mut |_, _, _| {});
+    }
+
+    /// Like [`Self::push`], and shows each record to `observe` with the view before it. The first argument is the
+    /// record's position in the whole run, which includes the dropped records.
+    pub fn push_observed(&mut self, records: Vec<Record>, observe: &mut dyn FnMut(u64, &Record, &View)) {
         for record in records {
+            observe(self.dropped + self.len(), &record, &self.end_view);
             self.add_record(record);
         }
         while self.records.len() > MAX_RECORDS {

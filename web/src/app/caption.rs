@@ -1,8 +1,7 @@
 //! The caption below the picture, and temporary notices.
 //!
-//! The caption suggests what to try next; in lecture mode it describes the latest event. A share link's note appears
-//! above it. A notice replaces the caption, never the picture or the board, and times out unless it is hovered or
-//! focused.
+//! The caption is the narrator's, unless the page has something more urgent to say. A share link's note appears above
+//! it. A notice replaces the caption, never the picture or the board, and times out unless it is hovered or focused.
 
 use quorumscope_figure::glossary::literal;
 use yew::prelude::*;
@@ -10,13 +9,15 @@ use yew::prelude::*;
 use super::App;
 use super::Message;
 use crate::js;
-use crate::model::Action;
+use crate::model::narration::Narration;
 use crate::model::pair::{CompareWith, PairAction};
 use crate::model::selection::Tool;
+use crate::model::{Action, hint};
 use crate::parts::connect::ConnectPage;
+use crate::parts::glossary::with_tooltips;
 use crate::parts::icons::{Icon, glyph};
+use crate::parts::narration::{self, CaptionProps, EpisodesProps};
 use crate::parts::part::memoized;
-use crate::parts::stage::{HintProps, hint_line};
 use crate::parts::{activity, click_handler, live_status};
 use crate::words::{self, act, hints, inspect, share};
 
@@ -33,27 +34,73 @@ impl App {
     /// The caption below the picture, with the note and the notice.
     pub(super) fn caption(&self) -> Html {
         let model = &self.model;
-        let is_choosing = matches!(model.player().tool, Tool::Partition(_)) && !model.shown_views().has_lanes();
-        let replacement = self.hint_replacement(is_choosing);
-        let props = HintProps {
-            view: model.run().cursor.view.clone(),
-            playing: model.player().playback.playing,
-            is_choosing,
-            capabilities: model.run().capabilities(),
-            replacement,
-        };
-        html! { <div class="caption">{ self.docked_menu() }{ self.note() }{ memoized(props, hint_line) }{ self.notice() }</div> }
+        let has_episodes = !model.run().narration.episodes.is_empty();
+        html! {
+            <div class="caption narrated">
+                { self.docked_menu() }
+                { self.note() }
+                { self.phase_strip() }
+                if let Some(text) = self.caption_replacement() {
+                    <p class="hint" data-testid="hint">{ with_tooltips(&text) }</p>
+                } else {
+                    { self.narrated_caption(self.suggestion()) }
+                }
+                if has_episodes {
+                    <details class="history"><summary>{ words::narration::EPISODES }</summary>{ self.episode_list() }</details>
+                }
+                { self.notice() }
+            </div>
+        }
     }
 
-    /// The text that replaces the hint, if any. `is_choosing` says whether the user is selecting a partition's nodes.
-    fn hint_replacement(&self, is_choosing: bool) -> Option<String> {
+    /// The phases of the main event.
+    pub(super) fn phase_strip(&self) -> Html {
+        let caption = &self.model.run().narration.caption;
+        memoized((caption.phases, caption.phase), narration::phase_strip)
+    }
+
+    /// The narrator's two lines. A `suggestion` takes the place of the reason.
+    pub(super) fn narrated_caption(&self, suggestion: Option<String>) -> Html {
+        let caption = self.model.run().narration.caption.clone();
+        memoized(CaptionProps { caption, suggestion, on_action: self.on_action.clone() }, narration::caption)
+    }
+
+    /// The latest episodes, each of which can be replayed.
+    pub(super) fn episode_list(&self) -> Html {
+        let Narration { episodes, begun_count, .. } = &self.model.run().narration;
+        let props =
+            EpisodesProps { episodes: episodes.clone(), begun_count: *begun_count, on_action: self.on_action.clone() };
+        memoized(props, narration::episode_list)
+    }
+
+    /// The element from which screen readers announce the caption.
+    pub(super) fn live_region(&self) -> Html {
+        html! { <p class="aloud" aria-live="polite" data-testid="narration">{ self.model.player().announcement() }</p> }
+    }
+
+    /// Says that playback skips ahead, or suggests what to try if the cluster has nothing to do.
+    fn suggestion(&self) -> Option<String> {
+        if self.model.player().is_fast_forwarding() {
+            return Some(hints::FAST_FORWARDING.into());
+        }
+        let run = self.model.run();
+        // An audience cannot follow a suggestion.
+        if !run.narration.caption.is_idle || self.model.preferences.lecture {
+            return None;
+        }
+        let device = if js::matches_media("(hover: none)") { hints::Device::Touch } else { hints::Device::Keyboard };
+        hint::next_hint(&run.cursor.view, run.capabilities(), device)
+    }
+
+    /// The text that replaces the narrator's caption, if any.
+    fn caption_replacement(&self) -> Option<String> {
         let model = &self.model;
         let player = model.player();
         if let Some(computing) = player.computing() {
             return Some(words::computing_status(&computing));
         }
-        if is_choosing {
-            return None;
+        if matches!(player.tool, Tool::Partition(_)) && !model.shown_views().has_lanes() {
+            return Some(act::PARTITION_HINT.into());
         }
         if let Some(age) = model.laboratory.staleness_warning() {
             return Some(age);
@@ -61,16 +108,10 @@ impl App {
         if let Some(caption) = player.step_caption() {
             return Some(literal(&caption));
         }
-        if model.is_projector() && player.follows_stream() {
-            return if model.laboratory.has_native_node() { Some(words::live::SCAN_PROMPT.into()) } else { None };
+        if model.is_projector() && player.follows_stream() && model.laboratory.has_native_node() {
+            return Some(words::live::SCAN_PROMPT.into());
         }
-        if let Some(suggestion) = model.laboratory.first_suggestion() {
-            return Some(suggestion.into());
-        }
-        if let Some(sentence) = model.lecture_sentence() {
-            return Some(literal(sentence));
-        }
-        if player.is_fast_forwarding() { Some(hints::FAST_FORWARDING.into()) } else { None }
+        model.laboratory.first_suggestion().map(String::from)
     }
 
     /// The speed of a live view, and the switch of its demo client.

@@ -23,7 +23,9 @@ pub(super) const SOLVED_KEY: &str = "quorumscope.challenges";
 pub(super) fn open_file_action(name: &str, text: &str) -> Action {
     match Challenge::read(text) {
         Ok(challenge) => Action::Challenge(ChallengeAction::Open(Arc::new(challenge), String::new())),
-        Err(error) => Action::Notice(Some(Notice { text: learn::invalid_file(name, &error), is_error: true, offers_undo: false })),
+        Err(error) => {
+            Action::Notice(Some(Notice { text: learn::invalid_file(name, &error), is_error: true, offers_undo: false }))
+        }
     }
 }
 

@@ -8,7 +8,7 @@ use crate::model::home::Home;
 use crate::parts::help;
 use crate::parts::part::memoized;
 use crate::parts::timeline::TimelineBar;
-use crate::words::regions;
+use crate::words::{narration, regions};
 
 impl App {
     /// Renders the first screen.
@@ -32,9 +32,14 @@ impl App {
                     <main ref={self.stage_ref.clone()} class="home" data-testid="home">
                         { memoized((home.view.clone(), is_slowed), home::render_headline) }
                         <div class="picture" ref={self.picture_ref.clone()}>if is_measured { { home::render_picture(home, model.preferences.pace, self.picture_size, &self.on_home) } }</div>
-                        <p class="narration" data-testid="narration">{ home.narration() }</p>
+                        { self.phase_strip() }
+                        <div class="narration">{ self.narrated_caption(None) }</div>
+                        { self.live_region() }
                         { memoized(ControlsProps { view: home.view.clone(), committed: home.committed, on_action: self.on_action.clone() }, home::render_controls) }
                         { self.home_timeline(home) }
+                        <section class="history" aria-label={narration::EPISODES}>
+                            if !model.run().narration.episodes.is_empty() { <h2>{ narration::EPISODES }</h2>{ self.episode_list() } }
+                        </section>
                         { memoized((), |()| home::render_links()) }
                     </main>
                 }

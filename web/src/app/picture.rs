@@ -195,7 +195,8 @@ impl App {
             return if is_phone { self.stage_width } else { self.stage_width / 2.0 };
         }
 
-        let is_enlarged = (preferences.lecture && preferences.fits_two_views) || !self.model.shown_views().has_picture();
+        let is_enlarged =
+            (preferences.lecture && preferences.fits_two_views) || !self.model.shown_views().has_picture();
         if !is_enlarged {
             self.stage_width.min(MAX_TABLE_WIDTH)
         } else if is_phone {

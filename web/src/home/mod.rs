@@ -1,6 +1,6 @@
 //! The first screen: a running cluster, one sentence on what it is, and an invitation to crash its leader.
 //!
-//! This module renders the parts, with the Laboratory's stage. `model::home` plays and describes the run.
+//! This module renders the parts, with the Laboratory's stage. `model::home` plays the run.
 
 #[cfg(test)]
 mod tests;
@@ -119,7 +119,6 @@ pub fn render_controls(ControlsProps { view, committed, on_action }: &ControlsPr
             <div class="status">
                 <div class="segments" role="group" aria-label={words::PROTOCOL}>{ for protocol_buttons }</div>
                 <p data-testid="score">{ words::score_line(*committed, view.violations.len()) }</p>
-                <p class="aloud" role="status">{ if view.presentation().rotates_leaders { String::new() } else { words::leader_status(view) } }</p>
             </div>
         </>
     }

@@ -8,6 +8,7 @@ use quorumscope_figure::draw::cluster::{ClusterPicture, Highlights};
 use quorumscope_figure::draw::still_image;
 use quorumscope_figure::shape::{Shape, legibility_faults};
 use quorumscope_figure::{FrameOptions, Theme};
+use quorumscope_lab::presentation::narration::Caption;
 use quorumscope_lab::presentation::view_model::{self, LogSlot};
 use quorumscope_lab::scenario::Scenario;
 use quorumscope_lab::view::View;
@@ -15,6 +16,8 @@ use quorumscope_lab::view::View;
 use super::{picture_details, picture_space};
 use crate::model::Action;
 use crate::model::home::{Fault, Home, HomeAction, MAX_AGE, PROTOCOLS};
+use crate::model::narration::NarrationAction;
+use crate::model::selection::Sheet;
 use crate::model::speed::Speed;
 use crate::model::tests::Page;
 use crate::scene::geometry_tests::LabelCoverage;
@@ -50,6 +53,11 @@ impl Page {
         self.model.home().expect("the first screen is shown")
     }
 
+    fn narration(&self) -> String {
+        let Caption { headline, detail, principle, .. } = &*self.model.run().narration.caption;
+        format!("{headline} {detail} {principle}")
+    }
+
     fn inject(&mut self, fault: Fault) {
         self.dispatch(Action::Home(HomeAction::Inject(fault)));
     }
@@ -65,7 +73,7 @@ fn play_until(page: &mut Page, is_done: impl Fn(&Page) -> bool) -> f64 {
         let Home { view, committed, .. } = page.home();
         let is_counted = matches!(committed.checked_sub(acknowledged_writes(view)), Some(0 | 1));
         assert!(is_counted || !view.violations.is_empty(), "{}: {committed} writes", view.name);
-        assert!(played_ms < PLAY_TIMEOUT_MS, "{}: {}", page.home().view.name, page.home().narration());
+        assert!(played_ms < PLAY_TIMEOUT_MS, "{}: {}", page.home().view.name, page.narration());
     }
     played_ms
 }
@@ -164,14 +172,18 @@ fn moving_labels_are_rarely_covered() {
 
 #[test]
 fn two_leaders_and_their_resolution_are_narrated() {
-    let narrates = |text: &'static str| move |page: &Page| page.home().narration().contains(text);
+    let narrates = |text: &'static str| move |page: &Page| page.narration().contains(text);
     // After 20 writes, the old leader needs a snapshot.
     for (protocol, writes) in [(RAFT, 1), (RAFT, 20), (PAXOS, 1), (PBFT, 1)] {
         let mut page = open_home_page(protocol);
         page.inject(Fault::TogglePartition);
         play_until(
             &mut page,
-            narrates(if protocol == RAFT { "both act as leader. n1 has missed term" } else { "writes" }),
+            narrates(if protocol == RAFT {
+                "both act as leader. n1 cannot reach a quorum"
+            } else {
+                "cannot reach a quorum"
+            }),
         );
         for _ in 0..writes {
             let committed_before = page.home().committed;
@@ -179,16 +191,12 @@ fn two_leaders_and_their_resolution_are_narrated() {
         }
 
         // Heal the partition.
-        let had_two_leaders = narrates("both act as")(&page);
         page.inject(Fault::TogglePartition);
-        if had_two_leaders {
-            play_until(&mut page, narrates("has stepped down"));
-        }
         if protocol == RAFT {
-            assert!(had_two_leaders);
-            play_until(&mut page, narrates("x=3 from term 1 was never committed"));
+            play_until(&mut page, narrates("x=3 from term 1 is gone"));
+            assert!(page.model.run().narration.episodes.iter().any(|episode| episode.text.contains("n1 stepped down")));
         }
-        play_until(&mut page, narrates("knows it"));
+        play_until(&mut page, narrates("has the result"));
     }
 }
 
@@ -202,14 +210,16 @@ fn minority_commits_nothing_and_narration_explains() {
         page.dispatch(Action::Frame(FRAME_MS));
     }
     assert_eq!(page.home().committed, 2);
-    assert!(page.home().narration().starts_with("A commit needs 3 of 5"));
+    assert!(page.narration().contains("A decision needs 3 of 5 voters"));
     page.inject(Fault::Toggle(NodeId(2)));
     play_until(&mut page, |page| page.home().committed == 3);
 }
 
 #[test]
 fn old_run_is_replaced_with_its_faults() {
-    for (protocol, fault) in [(RAFT, Fault::Toggle(NodeId(2))), (PAXOS, Fault::TogglePartition), (PBFT, Fault::AddByzantine)] {
+    for (protocol, fault) in
+        [(RAFT, Fault::Toggle(NodeId(2))), (PAXOS, Fault::TogglePartition), (PBFT, Fault::AddByzantine)]
+    {
         let fault_state = |view: &View| {
             let nodes: Vec<_> = view.nodes.values().map(|node| (node.liveness, node.is_byzantine)).collect();
             (nodes, view.cut.clone())
@@ -247,14 +257,55 @@ fn rewinding_restores_score_and_narration() {
     page.inject(Fault::TogglePartition);
     play_until(&mut page, |page| page.home().committed > 3);
     page.inject(Fault::TogglePartition);
-    play_until(&mut page, |page| page.home().narration().contains("stepped down"));
+    play_until(&mut page, |page| page.narration().contains("is gone"));
     let furthest_position = page.model.run().cursor.location();
     page.dispatch(Action::Seek(time - Micros(1.0)));
     assert!(page.home().view.cut.is_empty());
     assert_eq!(page.home().committed, 2);
-    assert!(page.home().narration().contains("y=2 is committed"));
+    assert!(page.narration().contains("Bob has the result of y=2"));
     page.dispatch(Action::Seek(MAX_AGE));
     assert_eq!(page.model.run().cursor.location(), furthest_position);
+}
+
+#[test]
+fn episode_replays_and_stays_listed() {
+    let mut page = open_home_page(PBFT);
+    page.inject(Fault::CrashLeader);
+    play_until(&mut page, |page| page.narration().contains("entered view 1"));
+    let episodes = page.model.run().narration.episodes.to_vec();
+
+    page.dispatch(Action::Narration(NarrationAction::Replay(episodes[0].at)));
+    assert_eq!(page.model.run().narration.begun_count, 0);
+    play_until(&mut page, |page| page.narration().starts_with(&episodes[0].text));
+    assert_eq!(*page.model.run().narration.episodes, episodes);
+}
+
+#[test]
+fn rule_link_opens_the_step_in_the_laboratory() {
+    for (protocol, rule) in [(RAFT, Some("tally.majority")), (PBFT, Some("plan.prepared")), (PAXOS, None)] {
+        let mut page = open_home_page(protocol);
+        page.inject(Fault::CrashLeader);
+        play_until(&mut page, |page| page.home().view.leader().is_some());
+        let link = page.model.run().narration.caption.rule.expect("a node has applied a rule");
+        page.dispatch(Action::Narration(NarrationAction::ShowRule(link)));
+
+        let player = page.model.player();
+        let selected_row = player.stepper.step.as_ref().zip(player.stepper.row).map(|(step, row)| &step.rules[row]);
+        assert!(page.model.is_laboratory() && player.selection.is_some());
+        assert_eq!(player.sheet, Some(if rule.is_some() { Sheet::Debugger } else { Sheet::Inspector }));
+        assert_eq!(selected_row.map(|row| row.rule.name.as_str()), rule);
+    }
+}
+
+#[test]
+fn screen_readers_hear_episodes_and_paused_writes() {
+    let mut page = open_home_page(RAFT);
+    page.inject(Fault::CrashLeader);
+    play_until(&mut page, |page| page.model.player().announcement().starts_with("The leader, n1, crashed."));
+    play_until(&mut page, |page| page.narration().contains("has the result"));
+    assert!(!page.model.player().announcement().contains("has the result"));
+    page.dispatch(Action::TogglePlay);
+    assert_eq!(page.model.player().announcement(), page.narration().trim_end());
 }
 
 #[test]
@@ -306,7 +357,7 @@ fn one_byzantine_node_is_tolerated_but_not_two() {
     for protocol in [PBFT, HOTSTUFF] {
         let mut page = open_home_page(protocol);
         page.inject(Fault::AddByzantine);
-        assert!(page.home().narration().contains("now lies"));
+        assert!(page.narration().contains("began to lie"));
         page.dispatch(Action::Speed(Speed::NORMAL.faster().faster()));
         play_until(&mut page, |page| page.home().committed > 6);
         assert_eq!(page.home().view.violations, []);
@@ -316,7 +367,7 @@ fn one_byzantine_node_is_tolerated_but_not_two() {
         assert_eq!(Fault::AddByzantine.commands(&page.home().view), []);
         // Whether HotStuff forks depends on the order of its leaders.
         let outcomes = if protocol == PBFT { &["is violated"][..] } else { &["is violated", "no guarantee holds"] };
-        play_until(&mut page, |page| outcomes.iter().any(|text| page.home().narration().contains(text)));
+        play_until(&mut page, |page| outcomes.iter().any(|text| page.narration().contains(text)));
     }
 }
 

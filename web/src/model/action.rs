@@ -7,7 +7,7 @@ use super::lesson::LessonAction;
 use super::menu::MenuPage;
 use super::selection::{Selection, Sheet, Tool, Views};
 use super::speed::Speed;
-use super::{Notice, breaking, challenge, debugger, editor, extensions, guide, home, pair, stepper, zoom};
+use super::{Notice, breaking, challenge, debugger, editor, extensions, guide, home, narration, pair, stepper, zoom};
 use crate::document::Document;
 use crate::scene::motion::Micros;
 use crate::source::file::Trace;
@@ -72,6 +72,8 @@ pub enum Action {
     Debug(debugger::DebugAction),
     /// Use the protocol debugger.
     Step(stepper::StepAction),
+    /// Follow a link of the caption or of the list of episodes.
+    Narration(narration::NarrationAction),
     /// Undo the last edit.
     Undo,
     /// Redo the last undone edit.

@@ -360,7 +360,8 @@ impl Laboratory {
     /// a pinned run once it has opened, and follows its captions.
     pub(super) fn sync_search(&mut self, previous_time: Micros, is_frame: bool) -> Vec<Effect> {
         if let Some(search) = &self.search.active
-            && (search.run_number != self.player.run_number || search.rules_off != self.player.run().scenario.disabled_rules())
+            && (search.run_number != self.player.run_number
+                || search.rules_off != self.player.run().scenario.disabled_rules())
         {
             self.search.active = None;
         }

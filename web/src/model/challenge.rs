@@ -10,7 +10,6 @@ use std::sync::Arc;
 
 use quorumscope_core::types::{NodeId, Time};
 use quorumscope_figure::challenges::{Attempt, Challenge, Move, Status, Turn, link};
-use quorumscope_lab::presentation::timeline::{Mark, MarkKind};
 use quorumscope_lab::view::View;
 
 use super::cursor::{Cursor, CursorLocation};
@@ -402,11 +401,11 @@ impl ChallengeScreen {
         }
     }
 
-    /// Says why the current move has failed, or else names its latest main event.
+    /// Says why the current move has failed, or else gives the narrator's headline.
     #[must_use]
     pub fn turn_outcome(&self) -> Option<String> {
-        let Cursor { view, timeline, position, marks, .. } = &self.player.run().cursor;
-        let start = self.turn_start()?;
+        let view = &self.player.run().cursor.view;
+        self.turn_start()?;
         if !self.player.run().has_reached_seek_target() {
             return None;
         }
@@ -417,23 +416,7 @@ impl ChallengeScreen {
         if !view.violations.is_empty() && self.game.attempt.turns.last()?.status == Status::Solved {
             return None;
         }
-
-        let is_violation = |at: Time| view.violations.iter().any(|violation| violation.at == at);
-        let turn_events = || {
-            let since_start = super::insight::events_before(timeline, *position).take_while(|event| event.at > start);
-            since_start.filter(|event| !is_violation(event.at))
-        };
-        let latest_event = turn_events().find(|event| event.headline).or_else(|| turn_events().next())?;
-        let text = crate::words::captions::with_client_name(&latest_event.text);
-
-        let is_election = |mark: &&Mark| mark.kind == MarkKind::Leader && start < mark.at && mark.at < latest_event.at;
-        if let Some(election) = marks.marks.iter().rfind(is_election)
-            && let Some(winner) = election.node
-            && !view.is_bft()
-        {
-            return Some(words::outcome_after_election(winner, view.term_noun(), &text));
-        }
-        Some(text)
+        Some(self.player.run().narration.caption.headline.clone())
     }
 }
 

@@ -7,16 +7,17 @@ use std::sync::Arc;
 
 use quorumscope_core::entry::{Entry, EntryKind};
 use quorumscope_core::record::{Body, Record, StreamStart};
-use quorumscope_core::types::{LogIndex, NodeId, Term, Time};
+use quorumscope_core::types::{LogIndex, NodeId, Term, Time, TimeDelta};
 use quorumscope_lab::presentation::chart::{Chart, Charts};
 use quorumscope_lab::presentation::explanation::committed::{CommitSupport, commit_support};
 use quorumscope_lab::presentation::lanes::Lanes;
+use quorumscope_lab::presentation::narration::{Caption, Conditions, Episode, Narrator};
 use quorumscope_lab::presentation::timeline::{Mark, MarkKind, TermBand, Timeline};
 use quorumscope_lab::presentation::view_model::RingStyle;
 use quorumscope_lab::protocols::ProtocolName;
 use quorumscope_lab::view::View;
 
-use super::insight::{self, Insight, LatestEvents, WrittenEntries};
+use super::insight::{self, Insight, WrittenEntries};
 use super::selection::Selection;
 use crate::scene::motion::{Loss, Micros};
 use crate::shared::Shared;
@@ -25,12 +26,15 @@ use crate::shared::Shared;
 pub struct Cursor {
     pub(super) timeline: Timeline,
     written_entries: WrittenEntries,
+    narrator: Narrator,
+    /// The position in the run up to which episodes are listed even if the cursor is before it.
+    remembered_position: u64,
     /// The view at the position.
     pub view: Shared<View>,
     /// Recent events that are still drawn.
     pub recent: Shared<Recent>,
-    /// The latest events, as text.
-    pub latest: LatestEvents,
+    /// The time of the latest record that appears in the event list, or zero.
+    pub latest_event_time: Time,
     /// The events in the lanes' time window, if the lanes are shown.
     pub lanes: Shared<Lanes>,
     /// The start and end of the lanes' time window.
@@ -126,9 +130,11 @@ impl Default for Cursor {
         Self {
             timeline: Timeline::default(),
             written_entries: WrittenEntries::default(),
+            narrator: Narrator::default(),
+            remembered_position: 0,
             view: Shared::default(),
             recent: Shared::default(),
-            latest: LatestEvents::default(),
+            latest_event_time: Time(0),
             lanes: Shared::default(),
             window: (Micros::ZERO, Micros::ZERO),
             lanes_key: Shared::default(),
@@ -150,6 +156,8 @@ impl Cursor {
     /// Forgets all records. The view stays until the cursor moves.
     pub fn clear(&mut self) {
         self.timeline = Timeline::default();
+        self.narrator = Narrator::default();
+        self.remembered_position = 0;
         self.written_entries = WrittenEntries::default();
         self.listed_event_search = ListedEventSearch::default();
         self.known_until = Micros::ZERO;
@@ -164,7 +172,9 @@ impl Cursor {
         for entry in records.iter().flat_map(appended_entries).filter(|entry| entry.kind != EntryKind::Elided) {
             self.written_entries.insert((entry.index, entry.term), entry);
         }
-        self.timeline.push(records);
+        self.timeline
+            .push_observed(records, &mut |position, record, view| self.narrator.observe(position, record, view));
+        self.narrator.forget_before(self.timeline.dropped());
         self.known_until = self.known_until.max(Micros::from(known_until));
         self.refresh_marks();
     }
@@ -172,6 +182,7 @@ impl Cursor {
     /// Forgets the oldest `count` records. If the cursor is among them, it moves to the first remaining one.
     pub fn drop_oldest(&mut self, count: usize, linger: Micros) {
         self.timeline.drop_oldest(count);
+        self.narrator.forget_before(self.timeline.dropped());
         self.written_entries = WrittenEntries::default();
         self.listed_event_search = ListedEventSearch::default();
         self.refresh_marks();
@@ -185,6 +196,8 @@ impl Cursor {
     pub fn truncate_after(&mut self, at: Time) {
         let position = self.timeline.position_at(at);
         self.timeline.truncate_after(position);
+        self.narrator.forget_from(self.timeline.dropped() + position);
+        self.remembered_position = 0;
         self.listed_event_search = ListedEventSearch::default();
         self.known_until = Micros::from(at);
         self.refresh_marks();
@@ -388,11 +401,7 @@ impl Cursor {
         self.view = Shared::new(view);
         self.recent = Shared::new(self.recent_events(linger, &|_| true));
 
-        self.latest = insight::latest_events(&self.timeline, position);
-        if let Some(headline) = &mut self.latest.headline {
-            let with_tab_names = self.view.tabs.with_names(headline, str::to_owned);
-            *headline = crate::words::captions::with_client_name(&with_tab_names);
-        }
+        self.latest_event_time = insight::latest_event_time(&self.timeline, position);
         self.view_version += 1;
     }
 
@@ -410,6 +419,26 @@ impl Cursor {
                 message.arrives.get_or_insert(record.at);
             }
         }
+    }
+
+    /// The cursor's position among all records of the run, including the dropped ones.
+    pub(super) fn position_in_run(&self) -> u64 {
+        self.timeline.dropped() + self.position
+    }
+
+    /// Keeps the episodes up to the cursor in the list after the cursor moves back.
+    pub(super) fn remember_position(&mut self) {
+        self.remembered_position = self.remembered_position.max(self.position_in_run());
+    }
+
+    /// The narrator's caption at the cursor.
+    pub(super) fn caption(&self, reading_time: TimeDelta, conditions: Conditions) -> Caption {
+        self.narrator.caption(self.position_in_run(), &self.view, reading_time, conditions)
+    }
+
+    /// The last `count` episodes up to the cursor or the remembered position.
+    pub(super) fn episodes(&self, count: usize, conditions: Conditions) -> Vec<Episode> {
+        self.narrator.episodes(self.position_in_run().max(self.remembered_position), count, &self.view, conditions)
     }
 
     /// The inspector's explanations for a selection at the cursor.

@@ -192,7 +192,11 @@ impl Column {
 }
 
 fn role_label(view: &View, id: NodeId, node: &NodeView) -> String {
-    view_model::with_byzantine_remarks(&view_model::short_role(view, id, node), node.is_byzantine, view.convicted.contains_key(&id))
+    view_model::with_byzantine_remarks(
+        &view_model::short_role(view, id, node),
+        node.is_byzantine,
+        view.convicted.contains_key(&id),
+    )
 }
 
 /// The leader whose `nextIndex` and `matchIndex` the table shows: the selected node if it leads, or else the newest.

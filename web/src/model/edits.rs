@@ -16,6 +16,7 @@ use super::{Effect, Origin, Player};
 use crate::document::Document;
 use crate::scenarios::{self, papers};
 use crate::scene::motion::Micros;
+use crate::shared::Shared;
 use crate::source::file::Trace;
 
 /// The maximum undo depth. Each level stores a scenario.
@@ -235,7 +236,7 @@ impl Player {
         self.note.clear();
         self.zoom.reset(None);
         self.notice = None;
-        self.narration.clear();
+        self.announced = Shared::default();
         self.run_number += 1;
     }
 

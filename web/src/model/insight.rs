@@ -9,7 +9,7 @@ use litemap::LiteMap;
 use quorumscope_core::entry::Entry;
 use quorumscope_core::record::{Body, Endpoint, Record};
 use quorumscope_core::types::{LogIndex, NodeId, RecordId, Term, Time};
-use quorumscope_lab::presentation::explanation::committed::{CommitSupport, explain_commit, commit_support};
+use quorumscope_lab::presentation::explanation::committed::{CommitSupport, commit_support, explain_commit};
 use quorumscope_lab::presentation::explanation::role::explain_role;
 use quorumscope_lab::presentation::explanation::{self, CausalLink, Explanation, LeaderRounds, leader};
 use quorumscope_lab::presentation::narrate::{self, Importance};
@@ -205,7 +205,11 @@ fn explain_node(
         }
         origin = Some(answer.record);
         let at = record.map(|record| record.at);
-        insight.explanations.push(Explained { question: words::role_question(view, node), answer: answer.explanation, at });
+        insight.explanations.push(Explained {
+            question: words::role_question(view, node),
+            answer: answer.explanation,
+            at,
+        });
     }
 
     // The start of the epoch may be older than the search window, so find it through its mark.
@@ -275,7 +279,9 @@ fn leader_change(timeline: &Timeline, view: &View, selection: Option<Selection>)
     let new_leader = leaders.next().filter(|leader| view.leader() == Some(*leader))?;
     let old_leader = leaders.next().filter(|leader| *leader != new_leader)?;
     let is_relevant = match selection {
-        Some(Selection::Node(node)) => node == new_leader || (node == old_leader && !view.presentation().rotates_leaders),
+        Some(Selection::Node(node)) => {
+            node == new_leader || (node == old_leader && !view.presentation().rotates_leaders)
+        }
         Some(_) => false,
         None => !view.presentation().rotates_leaders,
     };
@@ -357,47 +363,16 @@ fn attack_state(timeline: &Timeline, position: u64, node: NodeId) -> Option<Atta
     state
 }
 
-/// The latest events before a position.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct LatestEvents {
-    /// The time of the latest event that has a description, or zero.
-    pub at: Time,
-    /// The description of the latest major event, however many heartbeats have passed since.
-    pub headline: Option<String>,
-}
-
-/// Returns the latest events before `position`.
-#[must_use]
-pub fn latest_events(timeline: &Timeline, position: u64) -> LatestEvents {
-    let mut events = events_before(timeline, position).peekable();
-    let at = events.peek().map_or(Time(0), |event| event.at);
-    let headline = events.find(|event| event.headline).map(|event| event.text);
-    LatestEvents { at, headline }
-}
-
-/// The recent events before `position`, newest first, followed by those that have a mark on the timeline.
-pub(super) fn events_before(timeline: &Timeline, position: u64) -> impl Iterator<Item = EventRow> {
-    let recent_positions = (position.saturating_sub(SHORT_SEARCH_LIMIT)..position).rev();
-    let recent_rows = recent_positions.filter_map(|position| event_row(timeline, timeline.record(position)?));
-
+/// The time of the latest record before `position` that appears in the event list or has a major mark, or else zero.
+pub(super) fn latest_event_time(timeline: &Timeline, position: u64) -> Time {
+    let mut recent_records = newest_first(timeline, position, SHORT_SEARCH_LIMIT);
+    if let Some(listed) = recent_records.find(|record| event_row(timeline, record).is_some()) {
+        return listed.at;
+    }
     let passed_count = timeline.marks().partition_point(|mark| mark.position <= position);
-    let passed_marks = timeline.marks().get(..passed_count).unwrap_or_default().iter().rev();
-    let major_marks =
-        passed_marks.filter(|mark| !matches!(mark.kind, MarkKind::Commit | MarkKind::Gap | MarkKind::SnapshotTaken));
-    recent_rows.chain(major_marks.filter_map(|mark| mark_row(timeline, mark)))
-}
-
-/// The row that describes a mark: that of its own record, or of a note by its node in the same event.
-fn mark_row(timeline: &Timeline, mark: &Mark) -> Option<EventRow> {
-    /// An upper bound on the notes that a node emits in one event before its status record.
-    const MAX_NOTES: u64 = 64;
-    let marked_record = timeline.record(mark.position.checked_sub(1)?)?;
-    let event_records =
-        newest_first(timeline, mark.position, MAX_NOTES).take_while(|record| record.at == marked_record.at);
-    let related_records = event_records.filter(|record| {
-        record.id == marked_record.id || (record.node == marked_record.node && record.cause == marked_record.cause)
-    });
-    related_records.filter_map(|record| event_row(timeline, record)).find(|row| row.headline)
+    let passed_marks = timeline.marks().get(..passed_count).unwrap_or_default();
+    let is_major = |mark: &&Mark| !matches!(mark.kind, MarkKind::Commit | MarkKind::Gap | MarkKind::SnapshotTaken);
+    passed_marks.iter().rfind(is_major).map_or(Time(0), |mark| mark.at)
 }
 
 /// Returns the event list row for a record, if it has one.
@@ -418,15 +393,6 @@ mod tests {
         let mut timeline = Timeline::new();
         timeline.push(run.take_records());
         timeline
-    }
-
-    #[test]
-    fn headline_outlasts_thousands_of_heartbeats() {
-        let timeline = run_five_nodes("20s", &[("1s", "crash = \"leader\"")]);
-        let headline = |at| latest_events(&timeline, timeline.position_at(Time(at))).headline.unwrap_or_default();
-        assert!(!headline(900_000).contains(" crashed"));
-        assert!(headline(1_001_000).contains(" crashed"));
-        assert!(headline(20_000_000).contains(" became leader in term"));
     }
 
     fn run_five_nodes(until: &str, steps: &[(&str, &str)]) -> Timeline {

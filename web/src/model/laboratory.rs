@@ -186,7 +186,8 @@ impl Laboratory {
                 return Views::from_name(run.view);
             }
             let is_built_in = scenarios::by_name(document.name()).is_some();
-            let votes_in_phases = document.parsed().is_some_and(|scenario| scenario.protocol.presentation().opens_with_phase_chart);
+            let votes_in_phases =
+                document.parsed().is_some_and(|scenario| scenario.protocol.presentation().opens_with_phase_chart);
             if is_built_in && votes_in_phases { Views::Round } else { Views::Both }
         };
 

@@ -106,7 +106,8 @@ impl LessonState {
 
     /// The scenario of the open page, named after the lesson and the page.
     pub(super) fn scenario(&self) -> Document {
-        Scenario { name: words::run_name(&self.lesson.file.name, self.page + 1), ..self.slide().scenario.clone() }.into()
+        Scenario { name: words::run_name(&self.lesson.file.name, self.page + 1), ..self.slide().scenario.clone() }
+            .into()
     }
 
     /// Returns the text of the open page.

@@ -263,7 +263,7 @@ fn playback_fast_forwards_only_idle_periods() {
         let elapsed = page.model.run().cursor.time - previous_time;
         if page.model.player().is_fast_forwarding() {
             fast_forwarded_us += elapsed.0;
-            let latest_event_time = Micros::from(page.model.run().cursor.latest.at);
+            let latest_event_time = Micros::from(page.model.run().cursor.latest_event_time);
             assert!(latest_event_time <= previous_time, "fast-forwarding skips no event: {previous_time:?}");
         } else {
             assert!(elapsed <= page.model.player().playback.speed.span(FRAME_MS) * 1.01);
@@ -287,7 +287,9 @@ fn playback_keeps_normal_speed_after_last_event() {
 
 #[test]
 fn scenarios_open_at_key_moment_with_hint() {
-    for built_in in scenarios::embeddable().filter(|built_in| built_in.key_moment_ms > 0).step_by(crate::sweep::stride()) {
+    for built_in in
+        scenarios::embeddable().filter(|built_in| built_in.key_moment_ms > 0).step_by(crate::sweep::stride())
+    {
         let mut page = Page::with_first_scenario();
         page.dispatch(Action::Open { scenario: Document::from(built_in.toml).prolonged(), at: None });
         let lead_time = Micros::from_millis(f64::from(built_in.key_moment_ms)) - page.model.run().cursor.time;

@@ -239,7 +239,11 @@ impl Model {
         let toggle_item = |from, to| {
             let direction = Direction { from: Endpoint::Node(from), to: Endpoint::Node(to) };
             if is_cut(&self.run().cursor.view, from, to) {
-                command_item("menu-heal-link", &act::link_action_label(act::HEAL, from, to), Command::HealLink(direction))
+                command_item(
+                    "menu-heal-link",
+                    &act::link_action_label(act::HEAL, from, to),
+                    Command::HealLink(direction),
+                )
             } else {
                 command_item("menu-cut", &act::link_action_label(act::CUT, from, to), Command::Cut(direction))
             }

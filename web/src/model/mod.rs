@@ -35,6 +35,7 @@ pub mod live;
 pub mod menu;
 #[cfg(test)]
 mod moment_tests;
+pub mod narration;
 mod navigation;
 pub mod pair;
 mod panel;
@@ -256,6 +257,10 @@ impl Model {
             Action::Lesson(LessonAction::Leave) => return self.continue_lesson_in_laboratory(),
             Action::Challenge(ChallengeAction::Open(challenge, moves)) => {
                 return self.show_challenge(challenge, &moves);
+            }
+            Action::Narration(action @ narration::NarrationAction::ShowRule(_)) if self.home().is_some() => {
+                self.continue_home_in_laboratory();
+                return self.player_mut().on_narration_action(action);
             }
             // The Laboratory may have asked for a counterexample's captions before it was left.
             Action::Response(Response::Searched(number, reply)) => {

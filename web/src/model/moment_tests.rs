@@ -171,27 +171,28 @@ fn future_message_is_unsent_and_unexplained() {
 #[test]
 fn reopening_same_scenario_adds_no_undo_entry() {
     let mut page = Page::with_first_scenario();
-    page.dispatch(Action::Open { scenario: crate::link::LinkContent::from_built_in(scenarios::first()).scenario, at: None });
+    page.dispatch(Action::Open {
+        scenario: crate::link::LinkContent::from_built_in(scenarios::first()).scenario,
+        at: None,
+    });
     assert!(!page.model.player().can_undo());
     page.dispatch(Action::Execute(Command::Crash(NodeId(1))));
-    page.dispatch(Action::Open { scenario: crate::link::LinkContent::from_built_in(scenarios::first()).scenario, at: None });
+    page.dispatch(Action::Open {
+        scenario: crate::link::LinkContent::from_built_in(scenarios::first()).scenario,
+        at: None,
+    });
     assert!(page.model.player().can_undo());
     page.dispatch(Action::Undo);
     assert!(page.model.run().scenario.text().contains("crash"), "undo restores the manual crash");
 }
 
 #[test]
-fn hybrid_fallback_hint_is_not_view_change() {
+fn hybrid_fallback_caption_is_not_view_change() {
     let mut page = open_built_in_at("hybrid-under-attack", Micros(2_200_000.0));
     let mut hints = Vec::new();
     while page.model.run().cursor.time < Micros(2_330_000.0) {
         if page.model.run().cursor.view.leader().is_none() {
-            hints.push(hint::next_hint(
-                &page.model.run().cursor.view,
-                false,
-                page.model.run().capabilities(),
-                words::hints::Device::Keyboard,
-            ));
+            hints.push(page.model.run().narration.caption.detail.clone());
         }
         page.dispatch(Action::StepForward);
     }

@@ -123,12 +123,17 @@ impl Model {
     fn show_laboratory(&mut self) -> Vec<Effect> {
         let laboratory_run = self.laboratory.player.run();
         if self.home().is_some_and(|home| home.should_replace(laboratory_run)) {
-            if let Screen::Home(home) = self.take_screen() {
-                self.laboratory.adopt_player(home.player);
-            }
+            self.continue_home_in_laboratory();
             return Vec::new();
         }
         if laboratory_run.is_empty() { self.open_first_scenario() } else { self.enter_laboratory().player.resume() }
+    }
+
+    /// Moves the first screen's run to the Laboratory, and shows it there.
+    pub(super) fn continue_home_in_laboratory(&mut self) {
+        if let Screen::Home(home) = self.take_screen() {
+            self.laboratory.adopt_player(home.player);
+        }
     }
 
     /// Reports an invalid link to a run. The screens that have no run to keep open give way to the Laboratory.

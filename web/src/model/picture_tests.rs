@@ -1,9 +1,11 @@
 //! Checks that the picture explains failures and stale reads, and that texts mention only what it draws.
 
+use quorumscope_core::types::TimeDelta;
 use quorumscope_figure::draw::cluster::{ClusterPicture, Details, Highlights};
 use quorumscope_figure::draw::logs;
 use quorumscope_figure::shape::{Geometry, Shape, legibility_faults};
 use quorumscope_figure::{Figure, Overrides, Panel, Script, challenges, glossary, lessons};
+use quorumscope_lab::presentation::narration::Conditions;
 use quorumscope_lab::view::View;
 
 use super::challenge::ChallengeAction;
@@ -66,7 +68,7 @@ fn failed_move_names_its_reason() {
         ("two-down", "write.n3", "n3 rejected the request: it is not the leader."),
         ("two-down", "write.n1", "n1 cannot respond: it reaches no quorum."),
         ("two-down", "crash.n1.n2/write.n1", "n1 cannot respond: it is not running."),
-        ("split-vote", "timeout.n2", "n2 won a new term"),
+        ("split-vote", "timeout.n2", "n2 became leader in term"),
         ("paxos-duel", "wait/n3/wait", "rejected 1.n1: already promised 2.n3."),
         ("correct-quorum", "ann.n2", "n2 cannot respond: too few votes for seat=Ann."),
         ("view-change", "cut.n4/ann.n4", "n4 got no quorum: only 1 of 4 votes."),
@@ -161,13 +163,11 @@ fn hints_name_no_shape_of_a_single_view() {
         let cursor = &mut page.model.player_mut().run_mut().cursor;
         for mark in &cursor.marks.clone().marks {
             cursor.seek_position(cursor.event_end(mark.position), Micros::ZERO);
-            for playing in [false, true] {
-                assert_names_no_shape(&hint::next_hint(
-                    &cursor.view,
-                    playing,
-                    Capabilities::SIMULATION,
-                    Device::Keyboard,
-                ));
+            let caption = cursor.caption(TimeDelta(0), Conditions::default());
+            let hint = hint::next_hint(&cursor.view, Capabilities::SIMULATION, Device::Keyboard).unwrap_or_default();
+            for text in [&caption.headline, &caption.detail, &caption.principle, &hint] {
+                assert_names_no_shape(text);
+                assert_eq!(glossary::unknown(text), [""; 0]);
             }
         }
     }

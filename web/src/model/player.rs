@@ -6,6 +6,7 @@
 //! All players share the source. The one that is shown has the engines, and passes them on in a [`Handover`].
 
 use quorumscope_core::types::Time;
+use quorumscope_lab::presentation::narration::Caption;
 use quorumscope_lab::presentation::view_model;
 use quorumscope_lab::protocols::ProtocolName;
 
@@ -20,11 +21,9 @@ use super::stepper::{StepAccess, Stepper};
 use super::zoom::Zoom;
 use super::{Action, Computing, Effect, Notice, Preferences, Run};
 use crate::scene::motion::Micros;
+use crate::shared::Shared;
 use crate::source::Response;
 use crate::words;
-
-/// The minimum interval between screen reader announcements, in milliseconds.
-const MIN_NARRATION_INTERVAL_MS: f64 = 1_500.0;
 
 /// The runs of a screen, and the state of the controls that act on them.
 #[derive(Default)]
@@ -56,8 +55,8 @@ pub struct Player {
     pub note: String,
     /// The temporary notice.
     pub notice: Option<Notice>,
-    /// The text for screen readers.
-    pub narration: String,
+    /// The caption that screen readers were last given.
+    pub(super) announced: Shared<Caption>,
 }
 
 /// The state of the source, which the next player needs in order to ignore the responses to the previous one.
@@ -157,6 +156,7 @@ impl Player {
             Action::Search(SearchAction::Switch(rule, is_on)) => return self.switch_rule(rule, is_on),
             Action::Debug(action) => return self.on_debug_action(action),
             Action::Step(action) => self.on_step_action(action),
+            Action::Narration(action) => return self.on_narration_action(action),
             Action::Undo => return self.undo_or_redo(true),
             Action::Redo => return self.undo_or_redo(false),
             Action::Response(response) => return self.on_response(response),
@@ -204,6 +204,7 @@ impl Player {
         self.sync_event_list();
         self.sync_zoom(previous_time);
         self.notify_skipped(previous_time);
+        self.runs.inspected_mut().update_insight(self.selection);
         self.update_narration();
         for side in Side::BOTH {
             let Some(run) = self.runs.side_mut(side) else { continue };
@@ -222,22 +223,6 @@ impl Player {
         if let Some((at, reason)) = run.skipped.iter().rfind(|(at, _)| is_passed(*at)) {
             self.notice =
                 Some(Notice { text: words::notice::step_skipped(*at, reason), is_error: false, offers_undo: false });
-        }
-    }
-
-    /// Updates the explanations and the narration if the selection or the position has changed.
-    fn update_narration(&mut self) {
-        let run = self.runs.inspected_mut();
-        if !run.update_insight(self.selection) {
-            return;
-        }
-        // Rate-limit announcements during playback so that each can be heard.
-        if let Some(headline) = &run.cursor.latest.headline
-            && (!self.playback.playing || self.playback.silent_ms >= MIN_NARRATION_INTERVAL_MS)
-            && self.narration != *headline
-        {
-            self.narration.clone_from(headline);
-            self.playback.silent_ms = 0.0;
         }
     }
 

@@ -44,19 +44,6 @@ impl Model {
         self.preferences.has_class && self.preferences.lecture && self.run().is_live()
     }
 
-    /// In lecture mode, the latest event as one sentence.
-    #[must_use]
-    pub fn lecture_sentence(&self) -> Option<&str> {
-        let player = self.player();
-        let cursor = &player.run().cursor;
-        // The hint describes a violation in the terms of the picture.
-        if !self.preferences.lecture || !cursor.view.violations.is_empty() {
-            return None;
-        }
-        let sentence = if player.playback.playing { &player.narration } else { cursor.latest.headline.as_ref()? };
-        if sentence.is_empty() { None } else { Some(sentence) }
-    }
-
     /// The name of the shown run. Before the first is shown, the name of the run being computed.
     #[must_use]
     pub fn run_name(&self) -> String {

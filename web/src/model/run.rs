@@ -11,6 +11,7 @@ use super::Effect;
 use super::cursor::{Cursor, CursorLocation, to_record_time};
 use super::guide::Guide;
 use super::insight::Insight;
+use super::narration::Narration;
 use super::playing::{SIMULATE_AHEAD, SeekTarget};
 use super::selection::Selection;
 use crate::document::Document;
@@ -49,6 +50,8 @@ pub struct Run {
     pub expectations: Shared<Vec<Expectation>>,
     /// The explanations of the selection.
     pub insight: Shared<Insight>,
+    /// The caption and the episodes at the cursor.
+    pub narration: Narration,
     /// Steps that were skipped, and why.
     pub skipped: Vec<(Time, String)>,
     pub(super) guide: Option<Guide>,
@@ -159,15 +162,14 @@ impl Run {
         unsent
     }
 
-    /// Updates `insight` if the selection or the position has changed, and returns whether it has.
-    pub(super) fn update_insight(&mut self, selection: Option<Selection>) -> bool {
+    /// Updates `insight` if the selection or the position has changed.
+    pub(super) fn update_insight(&mut self, selection: Option<Selection>) {
         let key = (self.cursor.view_version, selection);
         if self.insight_key == key {
-            return false;
+            return;
         }
         self.insight_key = key;
         self.insight = Shared::new(self.cursor.explain_selection(selection, &self.manual_crashes));
-        true
     }
 
     /// Addresses a request to this run's engine.

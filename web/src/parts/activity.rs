@@ -41,13 +41,12 @@ pub fn request_list(view: &Shared<View>) -> Html {
 
 /// The recent rejections, from the records of honest nodes and their clients.
 pub fn rejection_table(view: &Shared<View>) -> Html {
-    let with_names = |text: &str| view.tabs.with_names(text, str::to_owned);
     let row = |rejection: &Rejection| {
         let (subject, reason) = rejection.describe(&view.tabs);
         html! {
             <tr>
                 <th scope="row">{ subject }</th>
-                <td>{ with_names(&words::endpoint_list(&rejection.by)) }</td>
+                <td>{ words::endpoint_list(&rejection.by, &view.tabs) }</td>
                 <td>{ reason }</td>
             </tr>
         }

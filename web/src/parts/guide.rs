@@ -30,9 +30,7 @@ pub fn stage_bar(model: &Model, on_action: &Callback<Action>) -> Html {
         None if stages.is_empty() => words::RUN_EDITED.into(),
         // The picture has its own caption.
         None if model.shown_views().has_picture() => String::new(),
-        None => {
-            model.player().step_caption().or_else(|| model.run().cursor.latest.headline.clone()).unwrap_or_default()
-        }
+        None => model.player().step_caption().unwrap_or_else(|| model.run().narration.caption.headline.clone()),
     };
     html! {
         <section class="guide" aria-label={words::STAGES} data-testid="guide">

@@ -115,7 +115,9 @@ fn navigation(PageProps { lesson_state, playing, is_embedded, on_action }: &Page
         Phase::Running => (if *playing { words::PAUSE } else { words::PLAY }, Action::TogglePlay),
         Phase::Answered(_) => (words::AGAIN, Action::Lesson(LessonAction::Back)),
     };
-    let is_first = lesson_state.phase == Phase::AwaitingPrediction && lesson_state.page == 0 && lesson_state.lesson.number.is_none();
+    let is_first = lesson_state.phase == Phase::AwaitingPrediction
+        && lesson_state.page == 0
+        && lesson_state.lesson.number.is_none();
     let is_answered = matches!(lesson_state.phase, Phase::Answered(_));
     html! {
         <div class="ways">

@@ -65,7 +65,10 @@ fn all_messages_cell(tally: &Tally) -> Cell {
     ];
     let part = |((kind, count), name)| BarPart { kind, count, label: format!("{} {name}", words::format_count(count)) };
     let parts = counts.into_iter().zip(words::MESSAGE_CATEGORIES).map(part).collect();
-    Cell { parts, ..Cell::without_parts(tally.total_messages(), words::format_count(tally.total_messages()), String::new()) }
+    Cell {
+        parts,
+        ..Cell::without_parts(tally.total_messages(), words::format_count(tally.total_messages()), String::new())
+    }
 }
 
 fn latency_cell(tally: &Tally) -> Cell {

@@ -31,6 +31,7 @@ pub mod log_editor;
 pub mod members;
 pub mod menu;
 pub mod metrics;
+pub mod narration;
 pub mod pair;
 pub mod part;
 pub mod picker;

@@ -12,7 +12,6 @@ use super::icons::{Icon, glyph};
 use crate::model::Action;
 use crate::model::pair::{CompareWith, Difference, PairAction, ScenarioChange, ScenarioDiff, Side};
 use crate::shared::Shared;
-use crate::words::captions::with_client_name;
 use crate::words::marks::format_micros;
 use crate::words::{notice, pair as words, rules};
 
@@ -123,7 +122,7 @@ pub fn divergence(props: &DivergenceProps) -> Html {
         Err(message) => return html! { <p class="parting none" data-testid="no-difference">{ message }</p> },
     };
     let sentence = |side: Side| {
-        html! { <p data-testid="difference">{ side_badge(side) }<span>{ with_client_name(&difference.sentences[side.index()]) }</span></p> }
+        html! { <p data-testid="difference">{ side_badge(side) }<span>{ &difference.sentences[side.index()] }</span></p> }
     };
     html! {
         <div class="parting">

@@ -1,7 +1,7 @@
 //! The stage, which shows the cluster as a ring of nodes.
 //!
 //! The background and the nodes are redrawn on each event, and moving elements on each frame. The tools and the legend
-//! are drawn on top; the legend lists only what is currently visible. The hint line is in `app::caption`.
+//! are drawn on top; the legend lists only what is currently visible. The caption is in `app::caption`.
 
 use std::collections::BTreeSet;
 
@@ -19,16 +19,16 @@ use quorumscope_lab::view::View;
 use yew::prelude::*;
 
 use super::canvas::{canvas, legend_icon, memoized_canvas, partition_canvas, px, selection_callback};
-use super::glossary::{self, with_tooltips};
+use super::glossary;
 use super::icons::{Icon, glyph};
 use super::menu;
 use super::part::memoized;
 use crate::js;
+use crate::model::Action;
 use crate::model::cursor::Recent;
 use crate::model::insight::Insight;
 use crate::model::menu::Menu;
 use crate::model::selection::{Selection, Tool};
-use crate::model::{Action, hint};
 use crate::parts::click_handler;
 use crate::scene::geometry::{Point, polygon_contains};
 use crate::scene::glide::{LayoutInputs, Transition};
@@ -39,7 +39,7 @@ use crate::scene::motion::{Micros, Pace, fade};
 use crate::scene::{ring, table};
 use crate::shared::Shared;
 use crate::source::Capabilities;
-use crate::words::{act, hints, regions, stage as words};
+use crate::words::{act, regions, stage as words};
 
 /// The props of the stage.
 #[derive(Properties, PartialEq)]
@@ -176,7 +176,8 @@ fn action_menu(props: &Props, cluster: &ClusterPicture, traffic: &[Shape], scrol
         visible.to.x -= SCROLL_BAR;
     }
 
-    let is_subject = |shape: &&Shape| shape.interaction.as_ref().is_some_and(|hooks| hooks.selects == Some(menu.subject));
+    let is_subject =
+        |shape: &&Shape| shape.interaction.as_ref().is_some_and(|hooks| hooks.selects == Some(menu.subject));
     let message_shape = traffic.iter().flat_map(Shape::children).find(is_subject);
     let message = message_shape.map(core::slice::from_ref).and_then(bounding_box);
     let mut surroundings = Surroundings::new(&cluster.layout, menu.subject, message, visible)?;
@@ -254,7 +255,11 @@ fn background_layer(props: &StaticLayerProps) -> Html {
 
 fn node_layer(StaticLayerProps { cluster, view, selection, tool, on_action, .. }: &StaticLayerProps) -> Html {
     let shapes = |chosen| {
-        cluster.nodes(&Highlights { selection: *selection, chosen, term: Some(glossary::era_tooltip_ids(view.term_noun())) })
+        cluster.nodes(&Highlights {
+            selection: *selection,
+            chosen,
+            term: Some(glossary::era_tooltip_ids(view.term_noun())),
+        })
     };
     match tool {
         Tool::Partition(chosen) => partition_canvas(shapes(chosen.iter().copied().collect()), on_action),
@@ -265,8 +270,13 @@ fn node_layer(StaticLayerProps { cluster, view, selection, tool, on_action, .. }
 /// Draws the per-frame layers below the nodes. Each kind has its own group, so that messages keep their DOM elements.
 fn traffic_layers(props: &Props, cluster: &ClusterPicture, overlay: &[Shape]) -> [Shape; 4] {
     let Props { view, recent, time, linger, pace, selection, .. } = props;
-    let frame =
-        TrafficFrame { time: *time, pace: *pace, losses: &recent.losses, fade_duration: *linger, selection: *selection };
+    let frame = TrafficFrame {
+        time: *time,
+        pace: *pace,
+        losses: &recent.losses,
+        fade_duration: *linger,
+        selection: *selection,
+    };
     let quorum = fading_commit(props).and_then(|(_, strength)| cluster.commit_quorum(&recent.support.nodes, strength));
     let highlights = match &props.compared {
         Some(compared) => cluster.compared_nodes(compared),
@@ -424,31 +434,4 @@ fn tool_buttons(props: &ToolsProps) -> Html {
             }
         </div>
     }
-}
-
-/// The props of the hint line.
-#[derive(PartialEq)]
-pub struct HintProps {
-    /// The view at the cursor.
-    pub view: Shared<View>,
-    /// Whether playback is running.
-    pub playing: bool,
-    /// Whether the user is selecting the nodes of a partition.
-    pub is_choosing: bool,
-    /// The source's capabilities.
-    pub capabilities: Capabilities,
-    /// A text that replaces the hint.
-    pub replacement: Option<String>,
-}
-
-/// One line that says what to try next.
-pub fn hint_line(props: &HintProps) -> Html {
-    let device = if js::matches_media("(hover: none)") { hints::Device::Touch } else { hints::Device::Keyboard };
-    let text = match &props.replacement {
-        Some(replacement) => replacement.clone(),
-        None if props.is_choosing => act::PARTITION_HINT.to_owned(),
-        None => hint::next_hint(&props.view, props.playing, props.capabilities, device),
-    };
-    let text = props.view.tabs.with_names(&text, quorumscope_figure::glossary::literal);
-    html! { <p class="hint" data-testid="hint">{ with_tooltips(&text) }</p> }
 }

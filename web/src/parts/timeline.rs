@@ -326,8 +326,11 @@ fn render_band(band: &TermBand, protocol: ProtocolName, order: Ordering, height:
     let (x, width) = ruler.span(Micros::from(band.from), to)?;
     let full_label = texts::band_label(protocol, band);
     // The candidates, from the longest to the shortest.
-    let labels =
-        [full_label.clone(), view_model::term_label(protocol, band.epoch, band.term), texts::short_band_label(band.term)];
+    let labels = [
+        full_label.clone(),
+        view_model::term_label(protocol, band.epoch, band.term),
+        texts::short_band_label(band.term),
+    ];
     let skipped_labels = match order {
         Ordering::Equal => 0,
         Ordering::Less if width >= ruler.width * MIN_LABELLED_SHARE => 1,

@@ -125,13 +125,6 @@ pub fn still_waiting(requester: ClientId, operation: &ClientOperation, since: Ti
     )
 }
 
-/// A node becomes leader.
-#[must_use]
-pub fn leader_elected(node: NodeId, term: Term, protocol: ProtocolName) -> String {
-    let role = if protocol == ProtocolName::Pbft { "primary" } else { "leader" };
-    format!("{node} becomes the {role} of {} {}.", protocol.presentation().term_noun, term.within_instance().0)
-}
-
 /// The first difference between the run without a rule and the run with it. Returns `None` if neither has an event.
 #[must_use]
 pub fn first_difference(without_rule: Option<String>, with_rule: Option<String>) -> Option<String> {
@@ -239,13 +232,4 @@ pub fn vote_against_lock(node: NodeId, view: Term, parent: Term, lock: Term) -> 
         "{node} is locked on the block of view {}, but votes in view {} for a block that branches off at view {}.",
         lock.0, view.0, parent.0
     )
-}
-
-/// Replaces the client ID at the start of an event's description with the name that the picture shows.
-#[must_use]
-pub fn with_client_name(text: &str) -> String {
-    let (subject, remainder) = text.split_at(text.find([' ', ':', '\'']).unwrap_or(0));
-    let id = subject.strip_prefix('c').and_then(|number| number.parse().ok());
-    let name = id.and_then(|id| view_model::client_name(ClientId(id)));
-    format!("{}{remainder}", name.unwrap_or(subject))
 }

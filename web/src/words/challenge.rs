@@ -163,12 +163,6 @@ pub fn move_caption(number: usize, label: &str) -> String {
     format!("Move {number}: {label}")
 }
 
-/// The outcome of a turn in which `event` followed an election. `era` is the protocol's word for a term.
-#[must_use]
-pub fn outcome_after_election(winner: NodeId, era: &str, event: &str) -> String {
-    format!("{winner} won a new {era}, and {event}")
-}
-
 /// The link from a lesson's last page to its challenge.
 #[must_use]
 pub fn link_from_lesson(name: &str) -> String {

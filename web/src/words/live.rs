@@ -3,6 +3,7 @@
 use quorumscope_core::record::Endpoint;
 use quorumscope_core::types::Time;
 use quorumscope_lab::protocols::ProtocolName;
+use quorumscope_lab::view::TabsView;
 
 use super::inspector::format_time;
 use crate::model::live::{Episode, EpisodeKind};
@@ -135,12 +136,12 @@ pub const REJECTION_COLUMNS: [&str; 3] = ["Rejected", "by", "because"];
 
 /// Lists the nodes and clients that have rejected something.
 #[must_use]
-pub fn endpoint_list(endpoints: &[Endpoint]) -> String {
+pub fn endpoint_list(endpoints: &[Endpoint], tabs: &TabsView) -> String {
     /// The honest replicas of a class of seven all fit.
     const MAX_LISTED: usize = 6;
     let name = |endpoint: &Endpoint| match endpoint {
-        Endpoint::Node(node) => node.to_string(),
-        Endpoint::Client(client) => format!("client {client}"),
+        Endpoint::Node(_) => tabs.display_name(*endpoint),
+        Endpoint::Client(_) => format!("client {}", tabs.display_name(*endpoint)),
     };
     let listed = endpoints.iter().take(MAX_LISTED).map(name).collect::<Vec<_>>().join(", ");
     if endpoints.len() > MAX_LISTED { format!("{listed} and {} more", endpoints.len() - MAX_LISTED) } else { listed }

@@ -29,7 +29,7 @@ pub use actions::act;
 pub use bar_and_help::{bar, help, notice, share};
 pub use inspectors::{checks, insight, inspect, inspector};
 pub use lessons::{custom_run, lesson};
-pub use stages::{hints, stage};
+pub use stages::{hints, narration, stage};
 pub use timeline::{marks, time};
 
 /// The text that replaces a run while it is being computed.

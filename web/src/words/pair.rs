@@ -5,6 +5,7 @@ use quorumscope_core::rules::{Rule, RuleKind};
 use quorumscope_core::types::{ClientId, Time, TimeDelta};
 use quorumscope_lab::scenario::{ProtocolName, Step};
 
+use super::captions::client_name;
 use super::join_names;
 use super::marks::format_micros;
 use crate::model::pair::Side;
@@ -151,19 +152,19 @@ pub fn client_accepted(client: ClientId, operation: &ClientOperation, verdict: V
         Verdict::Unknown => "stops waiting for",
         Verdict::Early => "gets an early response to",
     };
-    format!("{client} {verb} {} after {}.", quoted(operation), format_micros(latency.0 as f64))
+    format!("{} {verb} {} after {}.", client_name(client), quoted(operation), format_micros(latency.0 as f64))
 }
 
 /// Describes a client that is still waiting for a response.
 #[must_use]
 pub fn client_waiting(client: ClientId, operation: &ClientOperation) -> String {
-    format!("{client} is still waiting for the result of {}.", quoted(operation))
+    format!("{} is still waiting for the result of {}.", client_name(client), quoted(operation))
 }
 
 /// Describes a client that has no such request outstanding.
 #[must_use]
 pub fn request_not_sent(client: ClientId, operation: &ClientOperation) -> String {
-    format!("{client} has no request {} in progress.", quoted(operation))
+    format!("{} has no request {} in progress.", client_name(client), quoted(operation))
 }
 
 /// Formats a count with thousands separators.

@@ -119,7 +119,11 @@ pub fn search_status(search: &Search) -> String {
     match &search.phase {
         Phase::Trying => format!("Trying runs with random faults: {} so far.", search.runs),
         Phase::Shrinking { original_steps, steps } => {
-            format!("Run {} has a violation. Shrinking it: {steps} of {} left.", search.runs, pluralize(*original_steps, "step"))
+            format!(
+                "Run {} has a violation. Shrinking it: {steps} of {} left.",
+                search.runs,
+                pluralize(*original_steps, "step")
+            )
         }
         Phase::Witness(_) => "Loading the rule's witness.".into(),
         Phase::NotFound if search.rules_off.is_empty() => {

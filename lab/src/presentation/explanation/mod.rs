@@ -6,7 +6,7 @@
 //! questions about a node or an entry. A closure looks up records, so the source can be a timeline, a live cluster or a
 //! file.
 
-use quorumscope_core::record::Record;
+use quorumscope_core::record::{Body, Record};
 use quorumscope_core::types::{NodeId, RecordId, Time};
 
 use crate::protocols::ProtocolName;
@@ -103,6 +103,28 @@ pub fn explain<'a>(
 ) -> Explanation {
     let wants_text = true;
     super::record::describe(record, protocol.presentation(), &lookup, wants_text).to_explanation()
+}
+
+/// The sentence of [`explain`], in which a record's client has the name that the picture shows.
+#[must_use]
+pub fn sentence_with_client_name<'a>(
+    record: &Record,
+    protocol: ProtocolName,
+    lookup: impl Fn(RecordId) -> Option<&'a Record>,
+) -> String {
+    let wants_text = true;
+    let mut description = super::record::describe(record, protocol.presentation(), &lookup, wants_text);
+    if let Body::RequestSent { client, .. }
+    | Body::Proposed { client, .. }
+    | Body::ResponseSent { client, .. }
+    | Body::ReplyReceived { client, .. }
+    | Body::RequestCompleted { client, .. }
+    | Body::EarlyAckResolved { client, .. } = record.body
+        && let Some(name) = super::view_model::client_name(client)
+    {
+        description.rebind("client", name);
+    }
+    description.to_explanation().sentence
 }
 
 /// Follows the causes of record `id` back to their origin. Returns `None` if `lookup` does not find the record.

@@ -142,7 +142,7 @@ impl<'a> MessageContext<'a> {
 }
 
 /// Abbreviates a read or a set as its log entry is labelled.
-fn request_label(operation: &ClientOperation) -> String {
+pub(crate) fn request_label(operation: &ClientOperation) -> String {
     match operation.as_kv() {
         Some(kv) if operation.is_read() || kv.adds_data() => printable(&kv.label()),
         Some(_) | None => operation.text(),

@@ -34,7 +34,7 @@ pub use contents::{
     LogSlot, MessageLabel, NodeLog, NodeSet, RequestStatus, ShownValue, client_name, log_tails, message_label,
     node_sets, request_status,
 };
-pub(crate) use contents::{MessageContext, newest_command_holders};
+pub(crate) use contents::{MessageContext, newest_command_holders, request_label};
 pub(crate) use entries::truncate_label;
 pub use entries::{EntryClass, EntryDisplay, entry_display};
 pub use kinds::{ChunkRange, Glyph, MessageDisplay, MessageKind, MessageStyle, Shape};

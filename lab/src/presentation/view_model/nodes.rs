@@ -198,8 +198,9 @@ pub fn possible_victims(view: &View, attack: &str, byzantine: &[NodeId]) -> Vec<
 /// The endpoints in `against` that at least one of these attacks can target.
 #[must_use]
 pub fn targeted_endpoints(view: &View, attacks: &[String], against: &[Endpoint]) -> Vec<Endpoint> {
-    let active_attacks =
-        || Attack::applicable_to(view.protocol_name()).filter(|attack| attacks.iter().any(|name| name == attack.name()));
+    let active_attacks = || {
+        Attack::applicable_to(view.protocol_name()).filter(|attack| attacks.iter().any(|name| name == attack.name()))
+    };
     let is_targeted = |victim: &&Endpoint| match victim {
         Endpoint::Node(_) => active_attacks().any(Attack::targets_nodes),
         Endpoint::Client(_) => active_attacks().any(Attack::targets_clients),
@@ -242,7 +243,7 @@ pub fn byzantine_voters(view: &View) -> Option<ByzantineVoters> {
     }
     let too_many = nodes.len() > quorum.max_faulty() as usize;
     let subject_template = if nodes.len() == 1 { "{nodes} is Byzantine" } else { "{nodes} are Byzantine" };
-    let subject = text!(subject_template, nodes);
+    let subject = text!(subject_template, nodes = view.tabs.display_names(&nodes));
     let template = if too_many {
         "{they}, but only {most} of {voters} can be tolerated: no guarantee holds, and honest nodes may disagree."
     } else {

@@ -11,7 +11,7 @@ use super::text_fit::{label, shrink_to_fit};
 use crate::scene::geometry::{FixedDecimal, Point};
 use crate::scene::layout::{Anchor, Layout};
 use crate::scene::occupancy::Occupancy;
-use crate::scene::ring::{find_conflict, main_violation};
+use crate::scene::ring::find_conflict;
 use crate::scene::stale_read::{Interval, StaleRead};
 use crate::shape::colour::{BACKGROUND, BAD, GOOD, SOFT};
 use crate::shape::{Bounds, Font, Shape, fill, font, stroke};
@@ -43,7 +43,7 @@ pub(super) fn draw(
         above.push(draw_heading(banner, title, font_size));
         let panel = Bounds { from: banner.from.moved(2.0, font_size * 1.9), to: banner.to.moved(-2.0, -2.0) };
         above.extend(draw_intervals(stale, panel, font_size));
-    } else if let Some(violation) = main_violation(view) {
+    } else if let Some(violation) = view.main_violation() {
         let title = format!("Violated: {}", violation.property);
         let fits_detail = height > font_size * 3.0;
         if fits_detail {

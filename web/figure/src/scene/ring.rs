@@ -11,15 +11,12 @@ use litemap::LiteMap;
 use quorumscope_core::protocols::hybrid;
 use quorumscope_core::record::{AnyHard, Endpoint, Role};
 use quorumscope_core::types::{NodeId, Term};
-use quorumscope_lab::check::property::{
-    AGREEMENT, ELECTION_SAFETY, LEADER_COMPLETENESS, LOG_MATCHING, STATE_MACHINE_SAFETY,
-};
 use quorumscope_lab::presentation::members::MemberStatus;
 use quorumscope_lab::presentation::view_model::{
     self, Conflict, Glyph, MessageKind, RingStyle, RoleDisplay, ThreatDisplay,
 };
 use quorumscope_lab::protocols::ProtocolName;
-use quorumscope_lab::view::{Content, Liveness, NodeView, View, Violation};
+use quorumscope_lab::view::{Content, Liveness, NodeView, View};
 
 use super::geometry::{Lane, Point};
 use super::layout::Layout;
@@ -227,17 +224,6 @@ fn hybrid_term(hard: &hybrid::HardState) -> Term {
 #[must_use]
 pub fn find_conflict(view: &View) -> Option<Conflict> {
     if view.violations.is_empty() { None } else { view_model::first_conflict(view) }
-}
-
-/// The violation that the picture and its hint name: the first disagreement between nodes, or else the first violation
-/// of a property from the Raft paper, or else the first violation.
-#[must_use]
-pub fn main_violation(view: &View) -> Option<&Violation> {
-    let is_disagreement = |violation: &&Violation| [AGREEMENT, STATE_MACHINE_SAFETY].contains(&&*violation.property);
-    let is_raft_property =
-        |violation: &&Violation| [ELECTION_SAFETY, LEADER_COMPLETENESS, LOG_MATCHING].contains(&&*violation.property);
-    let disagreement = view.violations.iter().find(is_disagreement);
-    disagreement.or(view.violations.iter().find(is_raft_property)).or(view.violations.first())
 }
 
 fn vote_dots(view: &View, candidate: NodeId, node: &NodeView) -> Vec<VoteDot> {

@@ -1,11 +1,10 @@
 //! The first screen.
 //!
 //! The run is an ordinary scenario, and the visitor's faults are its steps, so links, undo and the Laboratory need
-//! nothing special. The first screen adds its own pacing and `narration`. It replaces the run at [`MAX_AGE`], so that
+//! nothing special. The first screen adds its own pacing. It replaces the run at [`MAX_AGE`], so that
 //! an unattended page needs bounded memory.
 
 mod faults;
-mod narration;
 
 use quorumscope_core::record::{Command, Endpoint};
 use quorumscope_core::types::NodeId;
@@ -24,7 +23,6 @@ use crate::scene::motion::{Micros, Pace};
 use crate::shared::Shared;
 use crate::words::home as words;
 pub use faults::Fault;
-use narration::Announcements;
 
 /// The protocols on offer, with their scenarios.
 pub const PROTOCOLS: [(ProtocolName, &str); 4] = [
@@ -71,9 +69,6 @@ pub struct Home {
     pub committed: u64,
     /// The latest time that the visitor has seen. The source computes further ahead.
     furthest_time: Micros,
-    /// The cursor's time after the last action.
-    cursor_time: Micros,
-    announcements: Announcements,
     /// Whether a message that is worth following is in flight or waits for a disk.
     is_busy: bool,
     /// The faults of the replaced run, until the new one has opened.
@@ -96,16 +91,9 @@ impl Home {
             recent: Shared::default(),
             committed: 0,
             furthest_time: Micros::ZERO,
-            cursor_time: Micros::ZERO,
-            announcements: Announcements::default(),
             is_busy: false,
             inherited_faults: Vec::new(),
         }
-    }
-
-    /// Describes what the cluster is doing at the cursor.
-    pub fn narration(&self) -> String {
-        narration::describe(&self.view, &self.announcements)
     }
 
     /// The start and end of the timeline.
@@ -180,8 +168,6 @@ impl Home {
         self.protocol = protocol;
         self.recent = Shared::default();
         self.furthest_time = Micros::ZERO;
-        self.cursor_time = Micros::ZERO;
-        self.announcements = Announcements::default();
         self.inherited_faults = inherited_faults;
         effects
     }
@@ -198,7 +184,6 @@ impl Home {
         if commands.is_empty() || self.player.is_computing() {
             return Vec::new();
         }
-        self.announcements = Announcements::for_commands(&commands);
         self.furthest_time = self.player.run().cursor.time;
         self.player.playback.playing = true;
         let mut effects = Vec::new();
@@ -226,13 +211,6 @@ impl Home {
         let fast_step = (slow_step * IDLE_SPEEDUP).min(Speed::REAL.span(frame_ms)).max(slow_step);
         let step = if self.is_busy { slow_step } else { fast_step };
         self.player.advance(run.cursor.time + step);
-
-        let cursor = &self.player.run().cursor;
-        self.cursor_time = cursor.time;
-        self.announcements.advance(frame_ms);
-        if self.view != cursor.view {
-            self.announcements.observe(&self.view, &cursor.view);
-        }
         self.player.prefetch()
     }
 
@@ -244,13 +222,7 @@ impl Home {
         }
 
         let cursor = &run.cursor;
-        // A command rounds the time down to a whole microsecond, which is not a seek.
-        let has_jumped = (self.cursor_time - cursor.time).abs() >= Micros(1.0);
-        if has_jumped {
-            self.announcements = Announcements::default();
-        }
-        self.cursor_time = cursor.time;
-        self.furthest_time = self.furthest_time.max(self.cursor_time);
+        self.furthest_time = self.furthest_time.max(cursor.time);
 
         if self.view != cursor.view {
             let writes = cursor.committed_requests();
@@ -266,7 +238,7 @@ impl Home {
     }
 }
 
-/// Whether `scenario` is one of [`PROTOCOLS`] with only such faults as the narration can describe.
+/// Whether `scenario` is one of [`PROTOCOLS`] with only such faults as the first screen can inject.
 fn is_home_run(scenario: &Scenario) -> bool {
     let is_fault = |step: &Step| {
         matches!(
@@ -308,7 +280,10 @@ fn has_activity(view: &View) -> bool {
         has_effect && !view_model::message_label(view, message, &view_model::message_display(content)).name.is_empty()
     };
 
-    let shows_response = narration::latest_write(view).is_some_and(|(_, write)| write.completion.is_some());
+    // Only one write is outstanding at a time.
+    let latest_write =
+        view.clients.values().filter_map(|client| client.operations.last()).max_by_key(|write| write.invoked_at);
+    let shows_response = latest_write.is_some_and(|write| write.completion.is_some());
     shows_response
         || view.messages.values().any(is_worth_following)
         || view.nodes.values().any(|node| !node.waiting.is_empty())

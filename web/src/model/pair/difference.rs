@@ -94,7 +94,7 @@ fn describe_event(
 
 fn describe_record(timeline: &Timeline, record: &Record) -> String {
     let lookup = |id: RecordId| record_by_id(timeline, id);
-    let sentence = explanation::explain(record, timeline.protocol(), lookup).sentence;
+    let sentence = explanation::sentence_with_client_name(record, timeline.protocol(), lookup);
     match record.body {
         Body::Departed { arrives: Some(arrives), .. } => words::with_arrival_time(&sentence, arrives),
         _ => sentence,

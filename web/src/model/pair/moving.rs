@@ -189,7 +189,7 @@ impl Player {
         let mut next = Micros::INFINITY;
         for side in Side::BOTH {
             if let Some(run) = self.runs.side_mut(side) {
-                previous = previous.max(Micros::from(run.cursor.latest.at));
+                previous = previous.max(Micros::from(run.cursor.latest_event_time));
                 next = next.min(run.cursor.next_listed_event_time());
             }
         }

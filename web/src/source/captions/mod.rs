@@ -1,15 +1,16 @@
 //! Explains a counterexample in at most five captions.
 //!
 //! Every caption is derived from the records of the run. `rule` finds the moment at which the disabled rule would have
-//! acted, and `values` finds the conflicting commits and the write that a client lost. The remaining captions go to the
-//! last leader change and the last fault before the violation.
+//! acted, and `values` finds the conflicting commits and the write that a client lost. The narrator adds the last
+//! leader change and the last fault before the violation.
 
 use quorumscope_core::internal::small_sort;
-use quorumscope_core::record::{Body, Record, Role, StatusChange};
+use quorumscope_core::record::Record;
 use quorumscope_core::rules::Rule;
 use quorumscope_core::types::{RecordId, Time, TimeDelta};
 use quorumscope_lab::check::property;
 use quorumscope_lab::presentation::explanation;
+use quorumscope_lab::presentation::narration::{Conditions, Episode, Narrator, Topic};
 use quorumscope_lab::presentation::timeline::Timeline;
 use quorumscope_lab::scenario::{ProtocolName, Run, Scenario};
 use quorumscope_lab::view::View;
@@ -82,13 +83,13 @@ pub fn explain(scenario: &Scenario, violation: &Counterexample, blamed: &[Rule])
         Some(rule) if rotates => rule.at,
         Some(_) | None => violation.at,
     };
-    let leader = last_leader_change(&history, leader_deadline);
+    let leader = last_episode(&mut history, leader_deadline, |episode| episode.new_leader.is_some());
     // A leader that goes on to commit the first value before the violation is only part of the setup.
     let leader = match (leader, &first_value) {
         (Some(leader), Some(first_value)) if (leader.at..violation.at).contains(&first_value.at) => None,
         (leader, _) => leader,
     };
-    let fault = last_fault(&history, violation.at);
+    let fault = last_episode(&mut history, violation.at, |episode| episode.topic == Topic::Fault);
 
     if let Some(rule) = rule {
         captions.push(rule);
@@ -110,6 +111,7 @@ struct History {
     records: Vec<Record>,
     /// The same records, for views and lookups.
     timeline: Timeline,
+    narrator: Narrator,
 }
 
 impl History {
@@ -131,8 +133,9 @@ impl History {
         }
 
         let mut timeline = Timeline::new();
-        timeline.push(records.clone());
-        if timeline.dropped() == 0 { Some(Self { records, timeline }) } else { None }
+        let mut narrator = Narrator::default();
+        timeline.push_observed(records.clone(), &mut |position, record, view| narrator.observe(position, record, view));
+        if timeline.dropped() == 0 { Some(Self { records, timeline, narrator }) } else { None }
     }
 
     /// The number of records up to and including `time`.
@@ -177,29 +180,11 @@ fn client_at_violation(history: &mut History, violation: &Counterexample) -> Opt
     Some(Caption { at: violation.at, kind: CaptionKind::Client, text: text? })
 }
 
-/// The last node to become leader before `deadline`.
-fn last_leader_change(history: &History, deadline: Time) -> Option<Caption> {
-    let protocol = history.timeline.protocol();
-    let mut leaders = Vec::new();
-    let mut last_change = None;
-    for record in history.records.iter().take_while(|record| record.at < deadline) {
-        if let (Body::Status(StatusChange { status, .. }), Some(node)) = (&record.body, record.node)
-            && status.role == Role::Leader
-            && !leaders.contains(&(node, status.term))
-        {
-            leaders.push((node, status.term));
-            last_change = Some((record.at, node, status.term));
-        }
-    }
-    // A leader that the protocol starts with is not a change.
-    let (at, node, term) = last_change.filter(|(at, ..)| at.0 > 0)?;
-    Some(Caption { at, kind: CaptionKind::Context, text: words::leader_elected(node, term, protocol) })
-}
-
-/// The last crash, link change or Byzantine node before `deadline`.
-fn last_fault(history: &History, deadline: Time) -> Option<Caption> {
-    let is_fault =
-        |body: &Body| matches!(body, Body::Crashed { .. } | Body::LinksCut { .. } | Body::BecameByzantine { .. });
-    let record = history.records.iter().rfind(|record| record.at < deadline && is_fault(&record.body))?;
-    Some(Caption { at: record.at, kind: CaptionKind::Context, text: history.describe(record) })
+/// The narrator's last episode before `deadline` that `is_wanted`.
+fn last_episode(history: &mut History, deadline: Time, is_wanted: fn(&Episode) -> bool) -> Option<Caption> {
+    let position = history.records.partition_point(|record| record.at < deadline) as u64;
+    let conditions = Conditions { has_rules_off: true, ..Conditions::default() };
+    let episodes = history.narrator.episodes(position, usize::MAX, history.timeline.view_at(position), conditions);
+    let episode = episodes.into_iter().rfind(is_wanted)?;
+    Some(Caption { at: episode.at, kind: CaptionKind::Context, text: episode.text + "." })
 }

@@ -1,0 +1,143 @@
+//! Shows the narrator's caption and its list of episodes, and acts on their links.
+//!
+//! The cursor feeds the narrator, which chooses the words (`presentation::narration`). This module asks it again
+//! whenever the view changes, and paces what screen readers hear.
+
+use quorumscope_core::types::{Time, TimeDelta};
+use quorumscope_figure::glossary;
+use quorumscope_lab::presentation::narration::{Caption, Conditions, Episode, RuleLink, Topic};
+use quorumscope_lab::presentation::step::find;
+
+use super::selection::{Selection, Sheet};
+use super::{Effect, Player, Run};
+use crate::scene::motion::Micros;
+use crate::scene::sides::is_weakened;
+use crate::shared::Shared;
+
+/// How long a step of an episode stays in the caption, in multiples of [`Player::linger`].
+const READING_TIME_IN_LINGERS: f64 = 2.0;
+
+/// The number of episodes that are listed.
+const MAX_EPISODES: usize = 6;
+
+/// The minimum interval between screen reader announcements, in milliseconds.
+const MIN_ANNOUNCEMENT_INTERVAL_MS: f64 = 1_500.0;
+
+/// An input from the caption or the list of episodes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum NarrationAction {
+    /// Play the run again from shortly before this time.
+    Replay(Time),
+    /// Show the step in which a node applied this rule.
+    ShowRule(RuleLink),
+}
+
+/// What the narrator says at the cursor. Each part changes its identity only if its content changes.
+#[derive(Default)]
+pub struct Narration {
+    /// The main event.
+    pub caption: Shared<Caption>,
+    /// The latest episodes. During a replay, the list still ends where the replay was requested.
+    pub episodes: Shared<Vec<Episode>>,
+    /// The number of `episodes` that have begun at the cursor.
+    pub begun_count: usize,
+    /// The cursor's `view_version` that the other fields describe.
+    view_version: u64,
+}
+
+/// The facts about a run that the narrator cannot read from its records.
+fn conditions_of(run: &Run) -> Conditions {
+    let Some(scenario) = run.scenario.parsed() else { return Conditions::default() };
+    Conditions { has_rules_off: !scenario.rules_off.is_empty(), is_weakened: is_weakened(scenario) }
+}
+
+impl Player {
+    pub(super) fn on_narration_action(&mut self, action: NarrationAction) -> Vec<Effect> {
+        // The cursor still belongs to the previous run.
+        if self.is_computing() {
+            return Vec::new();
+        }
+        match action {
+            NarrationAction::Replay(at) => self.replay_from(at),
+            NarrationAction::ShowRule(link) => {
+                self.show_rule(link);
+                Vec::new()
+            }
+        }
+    }
+
+    fn replay_from(&mut self, at: Time) -> Vec<Effect> {
+        self.run_mut().cursor.remember_position();
+        // A live cluster finishes an episode within milliseconds.
+        if self.playback.following {
+            self.playback.speed = self.run().scenario.speed();
+        }
+        self.playback.playing = true;
+        self.seek(Micros::from(at) - self.linger())
+    }
+
+    /// Opens the debugger at the rule. If the protocol or the step has no rules, the inspector explains the record.
+    fn show_rule(&mut self, link: RuleLink) {
+        let cursor = &self.run().cursor;
+        let Some(position) = link.position.checked_sub(cursor.timeline.dropped()) else { return };
+        let Some(record_id) = cursor.timeline.record(position).map(|record| record.id) else { return };
+        if let Some(step) = find::step_containing(&cursor.timeline, position)
+            && self.paper().is_some()
+        {
+            return self.go_to_rule(step, link.name);
+        }
+
+        let event_end = cursor.event_end(position + 1);
+        self.stop_playback();
+        self.seek_position(event_end);
+        self.selection = Some(Selection::Record(record_id));
+        self.sheet = Some(Sheet::Inspector);
+    }
+
+    /// Updates the caption and the episodes if the view has changed, and then the text for screen readers.
+    pub(super) fn update_narration(&mut self) {
+        let reading_time = TimeDelta((self.linger() * READING_TIME_IN_LINGERS).whole_micros());
+        let run = self.runs.inspected_mut();
+        if run.narration.view_version != run.cursor.view_version {
+            let conditions = conditions_of(run);
+            let caption = run.cursor.caption(reading_time, conditions);
+            let episodes = run.cursor.episodes(MAX_EPISODES, conditions);
+            let position = run.cursor.position_in_run();
+
+            let narration = &mut run.narration;
+            narration.view_version = run.cursor.view_version;
+            narration.begun_count = episodes.partition_point(|episode| episode.position < position);
+            if caption != *narration.caption {
+                narration.caption = Shared::new(caption);
+            }
+            if episodes != *narration.episodes {
+                narration.episodes = Shared::new(episodes);
+            }
+        }
+        self.update_announcement();
+    }
+
+    /// During playback, announcements are spaced so that each can be heard, and leave out the phases of writes.
+    fn update_announcement(&mut self) {
+        let caption = self.run().narration.caption.clone();
+        let must_wait = caption.topic == Some(Topic::Write) || self.playback.silent_ms < MIN_ANNOUNCEMENT_INTERVAL_MS;
+        if caption == self.announced || (self.playback.playing && must_wait) {
+            return;
+        }
+        self.announced = caption;
+        self.playback.silent_ms = 0.0;
+    }
+
+    /// The text for screen readers: the sentences of a recent caption.
+    #[must_use]
+    pub fn announcement(&self) -> String {
+        let Caption { headline, detail, principle, .. } = &*self.announced;
+        let mut text = headline.clone();
+        for sentence in [detail, &glossary::plain(principle)] {
+            if !sentence.is_empty() {
+                text.extend([" ", sentence]);
+            }
+        }
+        text
+    }
+}

@@ -1,0 +1,74 @@
+//! The narrator's parts: the strip of phases, the caption and the list of episodes.
+
+use quorumscope_lab::presentation::narration::{Caption, Episode, Topic};
+use yew::prelude::*;
+
+use super::click_handler;
+use super::glossary::with_tooltips;
+use crate::model::Action;
+use crate::model::narration::NarrationAction;
+use crate::shared::Shared;
+use crate::words::narration as words;
+
+/// Renders the names of the phases, and marks the one with the index `current`.
+pub fn phase_strip((phases, current): &(&'static [&'static str], usize)) -> Html {
+    let item = |(index, name): (usize, &&'static str)| {
+        html! { <li class={(index < *current).then_some("past")} aria-current={(index == *current).then_some("step")}>{ *name }</li> }
+    };
+    html! { <ol class="phases" aria-label={words::PHASES} data-testid="phases">{ for phases.iter().enumerate().map(item) }</ol> }
+}
+
+/// The props of [`caption`].
+#[derive(PartialEq)]
+pub struct CaptionProps {
+    /// The main event.
+    pub caption: Shared<Caption>,
+    /// A text with glossary markup that replaces the reason.
+    pub suggestion: Option<String>,
+    /// Callback that dispatches actions to the model.
+    pub on_action: Callback<Action>,
+}
+
+/// Renders the headline, and below it the reason with the link to its rule.
+pub fn caption(CaptionProps { caption, suggestion, on_action }: &CaptionProps) -> Html {
+    let class = classes!("hint", (caption.topic == Some(Topic::Violation)).then_some("violated"));
+    let show_rule =
+        caption.rule.map(|link| click_handler(on_action, Action::Narration(NarrationAction::ShowRule(link))));
+    html! {
+        <p {class} data-testid="hint">
+            <b>{ &caption.headline }</b>{ " " }
+            <span class="reason">
+                { &caption.detail }{ " " }{ with_tooltips(suggestion.as_ref().unwrap_or(&caption.principle)) }{ " " }
+            </span>
+            if let Some(onclick) = show_rule { <button class="show-rule" data-testid="show-rule" {onclick}>{ words::SHOW_RULE }</button> }
+        </p>
+    }
+}
+
+/// The props of [`episode_list`].
+#[derive(PartialEq)]
+pub struct EpisodesProps {
+    /// The episodes, oldest first.
+    pub episodes: Shared<Vec<Episode>>,
+    /// The number of episodes that have begun at the cursor.
+    pub begun_count: usize,
+    /// Callback that dispatches actions to the model.
+    pub on_action: Callback<Action>,
+}
+
+/// Renders one button for each episode, which replays it.
+pub fn episode_list(EpisodesProps { episodes, begun_count, on_action }: &EpisodesProps) -> Html {
+    let item = |(index, episode): (usize, &Episode)| {
+        let is_current = index + 1 == *begun_count;
+        let onclick = click_handler(on_action, Action::Narration(NarrationAction::Replay(episode.at)));
+        html! {
+            <li><button aria-current={is_current.then_some("step")} data-testid="episode-line" {onclick}>{ &episode.text }{ "." }</button></li>
+        }
+    };
+    html! {
+        <div class="episodes">
+            <ol>{ for episodes.iter().enumerate().map(item) }</ol>
+            <small>{ words::REPLAY_HINT }</small>
+        </div>
+    }
+}
