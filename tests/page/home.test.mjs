@@ -24,6 +24,19 @@ test("a write commits without input, and one key press brings a new leader", asy
   expect(new URL(page.url()).hash).toBe("");
 });
 
+test("an episode replays, and a caption leads to its rule", async ({ page }) => {
+  const caption = page.getByTestId("hint");
+  await page.getByTestId("crash-leader").click();
+  await caption.getByText("became leader in term").waitFor();
+  await page.getByTestId("episode-line").first().click();
+  await caption.getByText("The leader, n1, crashed.").waitFor();
+  await expect(page.getByTestId("phases").locator("[aria-current]")).toHaveText("Timeout");
+  await caption.getByText("became candidate").waitFor();
+  await page.getByTestId("play").click();
+  await page.getByTestId("show-rule").click();
+  await page.locator("[data-panel=debugger]").waitFor();
+});
+
 onScreens([PHONE], () => {
   test("a phone can crash a node, switch protocol, make a node lie and cut the network", async ({ page }) => {
     await page.getByTestId("node-n2").locator(".body").tap({ force: true });
