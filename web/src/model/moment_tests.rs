@@ -14,7 +14,7 @@ use super::selection::{Selection, Views};
 use super::tests::{Page, open_built_in_at};
 use super::*;
 use crate::source::Response;
-use crate::{scenarios, words};
+use crate::scenarios;
 
 /// A page whose source responds only on demand.
 struct ManualPage {

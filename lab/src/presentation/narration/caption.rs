@@ -4,7 +4,7 @@
 //! lasting state such as a partition, or the current write. The first two and the lasting states come from the view.
 
 use quorumscope_core::record::{Endpoint, Role};
-use quorumscope_core::types::{LogIndex, NodeId, TimeDelta};
+use quorumscope_core::types::{LogIndex, NodeId, Time, TimeDelta};
 
 use super::observation::{Kind, Observation, Slot, Topic};
 use super::wording::{self, Phrase};
@@ -192,7 +192,8 @@ impl<'a> Moment<'a> {
     /// Describes a cluster that cannot commit, whatever its nodes are doing.
     fn standstill_caption(&self) -> Option<Caption> {
         let view = self.view;
-        let has_started = view.nodes.values().any(|node| node.liveness != Liveness::Down);
+        // The nodes of a simulation start one after the other, within its first instant.
+        let has_started = view.at > Time(0) && view.nodes.values().any(|node| node.liveness != Liveness::Down);
         if has_started
             && !self.conditions.is_weakened
             && let Some(stall) = view.explain_stall()

@@ -165,6 +165,10 @@ impl Narrator {
         let followed = newest_first(&self.writes).find(|earlier| earlier.kind.is_slot_phase());
         if let Some(followed) = followed {
             if includes_slot(&observation, followed) {
+                // The proposer's own vote would end the first phase before the proposal has travelled.
+                if observation.kind == Kind::Accepted && followed.includes_nodes_of(&observation) {
+                    return;
+                }
                 let has_client_moved_on = self.writes.last().is_some_and(|latest| latest.position > followed.position);
                 if observation.kind == followed.kind
                     && !has_client_moved_on
@@ -218,20 +222,17 @@ impl Narrator {
         self.votes.push((*voter, vote.slot));
 
         let Some((_, rival)) = self.votes.iter().find(|(_, slot)| slot.is_rival_of(vote.slot)) else { return };
-        let mut lie = vote.clone().with_kind(Kind::Equivocated);
-        lie.rival_hash = rival.hash;
-        lie.peer = leader_of(view, vote.slot);
+        let mut lie = match self.step_of_lie(Kind::Equivocated, vote.slot) {
+            Some(earlier) => Observation { position: vote.position, at: vote.at, ..earlier.clone() },
+            None => Observation { rival_hash: rival.hash, ..vote.clone().with_kind(Kind::Equivocated) },
+        };
+        lie.peer = lie.peer.or_else(|| leader_of(view, vote.slot));
         for (node, slot) in &self.votes {
-            if *slot == vote.slot {
+            if *slot == lie.slot {
                 add_node(&mut lie.nodes, *node);
-            } else if slot == rival {
+            } else if *slot == (Slot { hash: lie.rival_hash, ..lie.slot }) {
                 add_node(&mut lie.others, *node);
             }
-        }
-        if let Some(earlier) = self.step_of_lie(Kind::Equivocated, vote.slot) {
-            lie.first_position = earlier.first_position;
-            lie.first_at = earlier.first_at;
-            lie.peer = lie.peer.or(earlier.peer);
         }
         self.episodes.push(lie);
     }

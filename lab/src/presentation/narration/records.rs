@@ -290,10 +290,12 @@ fn next_term(term: Term) -> Term {
     Term(term.0.saturating_add(1))
 }
 
-/// Whether an honest node has committed more than node `id`. A replica also asks for batches if nobody makes progress.
+/// Whether an honest node that can reach node `id` has committed more. A replica also asks for batches if nobody makes
+/// progress, or if it is cut off.
 fn is_behind(view: &View, id: NodeId) -> bool {
     let Some(node) = view.nodes.get(&id) else { return false };
-    view.nodes.values().any(|other| !other.is_byzantine && other.status.commit > node.status.commit)
+    let is_ahead = |other: &NodeView| !other.is_byzantine && other.status.commit > node.status.commit;
+    view.nodes.iter().any(|(other_id, other)| is_ahead(other) && can_receive(view, *other_id, id))
 }
 
 fn observe_kernel(event: &KernelEvent, step: Observation) -> Option<Observation> {

@@ -7,7 +7,7 @@ use quorumscope_testing::sweep;
 
 use super::*;
 use crate::presentation::timeline::{MarkKind, Timeline};
-use crate::presentation::view_model::entry_display;
+use crate::presentation::view_model::{entry_display, request_label};
 use crate::scenario::{Run, Scenario, lecture_run};
 use crate::view::{Liveness, NodeView};
 
@@ -80,7 +80,7 @@ fn words(text: &str) -> Vec<&str> {
     text.split(|letter: char| !letter.is_alphanumeric() && letter != '=').collect()
 }
 
-/// Whether the node's log or its accepted proposals have an entry with this label, or may have had one.
+/// Whether the node's log or its accepted proposals have an entry with this label.
 fn holds(view: &View, node: &NodeView, label: &str) -> bool {
     let accepted = (view.presentation().accepted_entries)(node);
     let mut entries = node.log.iter().map(|entry| &**entry).chain(&accepted);
@@ -142,8 +142,7 @@ fn assert_well_formed(caption: &Caption, view: &View) {
     assert!(caption.phases.is_empty() || caption.phase < caption.phases.len(), "{}: {text}", view.name);
 
     let requests = view.clients.values().flat_map(|client| &client.operations);
-    let values: Vec<String> =
-        requests.map(|request| crate::presentation::view_model::request_label(&request.operation)).collect();
+    let values: Vec<String> = requests.map(|request| request_label(&request.operation)).collect();
     let voter_count = view.voters.len() as u32;
     let quorum = if view.is_bft() { byzantine_quorum(voter_count) } else { majority(voter_count) };
     for word in words(&text) {
@@ -165,6 +164,9 @@ fn assert_steps_agree_with_state(run: &mut NarratedRun) {
     let mut steps = [run.narrator.writes.clone(), run.narrator.episodes.clone()].concat();
     steps.sort_by_key(|step| step.position);
     for step in steps {
+        if let (Some(paper), Some(rule)) = (step.protocol.paper(), wording::phrase(&step).rule) {
+            assert!(rule.is_empty() || paper.rule(rule).is_some(), "{rule}");
+        }
         let actor = run.timeline.record(step.position).and_then(|record| record.node);
         let position = run.event_end(step.position + 1);
         let caption = run.caption_at(position);
@@ -190,9 +192,15 @@ fn assert_marks_are_narrated(run: &mut NarratedRun) {
         let position = run.event_end(mark.position);
         let caption = run.caption_at(position);
         let view = run.timeline.view_at(position);
+        // The narrator does not take a Byzantine node's word that it has installed a state or has switched to PBFT.
+        let is_byzantine = mark.node.is_some_and(|id| view.nodes[&id].is_byzantine);
+        let may_follow_switch = mark.kind == MarkKind::Leader && view.protocol_name() == ProtocolName::Hybrid;
+        if is_byzantine && (mark.kind == MarkKind::SnapshotInstalled || may_follow_switch) {
+            continue;
+        }
         let episodes = run.narrator.episodes(position, usize::MAX, view, run.conditions);
         let is_listed = episodes.iter().any(|episode| topics.contains(&episode.topic));
-        assert!(is_listed, "{}: {mark:?} is not among {episodes:#?}", view.name);
+        assert!(is_listed, "{}: {mark:?} is not among {episodes:?}", view.name);
 
         let is_main_event = caption.topic >= topics.iter().copied().min();
         assert!(is_main_event, "{}: {mark:?} has the caption {caption:?}", view.name);
@@ -228,8 +236,8 @@ fn write_passes_through_every_phase() {
         let mut phases: Vec<usize> = writes.iter().map(|caption| caption.phase).collect();
         phases.dedup();
         let all_phases: Vec<usize> = (0..writes[0].phases.len()).collect();
-        assert!(phases.ends_with(&all_phases[1..]), "{protocol:?}: {writes:#?}");
-        assert!(writes.iter().all(|caption| caption.headline.contains("x=1")), "{protocol:?}: {writes:#?}");
+        assert!(phases.ends_with(&all_phases[1..]), "{protocol:?}: {writes:?}");
+        assert!(writes.iter().all(|caption| caption.headline.contains("x=1")), "{protocol:?}: {writes:?}");
         assert!(captions.last().is_some_and(|caption| caption.is_idle), "{protocol:?}: {captions:#?}");
     }
 }
@@ -298,19 +306,6 @@ fn rule_that_is_off_removes_the_principles() {
 }
 
 #[test]
-fn rule_links_name_rules_of_the_paper() {
-    for seed in sweep::seeds(0..100) {
-        let mut run = NarratedRun::new(&lecture_run(seed));
-        let Some(paper) = run.timeline.protocol().paper() else { continue };
-        for step in run.narrator.writes.iter().chain(&run.narrator.episodes) {
-            let name = wording::phrase(step).rule.unwrap_or_default();
-            assert!(name.is_empty() || paper.rule(name).is_some(), "{name}");
-        }
-        assert!(run.caption_at(0).rule.is_none());
-    }
-}
-
-#[test]
 fn forgetting_keeps_the_captions_in_between() {
     let mut run = NarratedRun::from_toml(include_str!("../../../../scenarios/snapshot.toml"));
     let step = run.narrator.episodes.iter().find(|step| step.kind == Kind::SnapshotSent).expect("a transfer").position;
@@ -321,42 +316,4 @@ fn forgetting_keeps_the_captions_in_between() {
     run.narrator.forget_before(step);
     assert_eq!(run.caption_at(position), caption);
     assert_eq!((run.narrator.episodes.len(), run.narrator.writes.len()), (1, 0));
-}
-
-#[test]
-fn zz_dump() {
-    let mut out = String::new();
-    for seed in 0..25 {
-        let scenario = lecture_run(seed);
-        let mut run = NarratedRun::new(&scenario);
-        out += &format!(
-            "\n=== {seed} {:?} {} {:?}\n",
-            scenario.protocol,
-            scenario.nodes.len(),
-            scenario
-                .steps
-                .iter()
-                .map(|s| (s.at.0 / 1000, format!("{:?}", s.command).chars().take(20).collect::<String>()))
-                .collect::<Vec<_>>()
-        );
-        let mut position = 0;
-        let mut last = String::new();
-        while position < run.timeline.len() {
-            position = run.event_end(position + 1);
-            let at = run.timeline.record(position - 1).unwrap().at.0 / 1000;
-            if run.narrator.episodes.iter().chain(&run.narrator.writes).all(|s| s.at.0 / 1000 != at) {
-                continue;
-            }
-            let c = run.caption_at(position);
-            let t = format!("[{}] {} | {}", c.phases.get(c.phase).unwrap_or(&""), c.headline, c.detail);
-            if t != last {
-                out += &format!("{}{at} {t}\n", if c.topic == Some(Topic::Write) { "w " } else { "" });
-            }
-            last = t;
-        }
-        for e in run.narrator.episodes(position, 6, run.timeline.view_at(position), run.conditions) {
-            out += &format!("   * {}\n", e.text);
-        }
-    }
-    std::fs::write("/tmp/shots/narr.txt", out).unwrap();
 }
