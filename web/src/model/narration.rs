@@ -120,7 +120,12 @@ impl Player {
     /// During playback, announcements are spaced so that each can be heard, and leave out the phases of writes.
     fn update_announcement(&mut self) {
         let caption = self.run().narration.caption.clone();
-        let must_wait = caption.topic == Some(Topic::Write) || self.playback.silent_ms < MIN_ANNOUNCEMENT_INTERVAL_MS;
+        let must_wait = match caption.topic {
+            Some(Topic::Write) => true,
+            // A fault confirms the user's own action.
+            Some(Topic::Fault | Topic::Violation) => false,
+            Some(_) | None => self.playback.silent_ms < MIN_ANNOUNCEMENT_INTERVAL_MS,
+        };
         if caption == self.announced || (self.playback.playing && must_wait) {
             return;
         }

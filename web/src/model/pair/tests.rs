@@ -329,7 +329,7 @@ fn latency_matches_papers_with_fixed_delays() {
     let difference = current_pair(&page).difference.clone().expect("Raft answers first");
     assert_eq!(difference.at, Time(640_000));
     let sentences =
-        ["c1 gets the result of “set x = 1” after 40.0 ms.", "c1 is still waiting for the result of “set x = 1”."];
+        ["Ann gets the result of “set x = 1” after 40.0 ms.", "Ann is still waiting for the result of “set x = 1”."];
     assert_eq!(difference.sentences.each_ref().map(|sentence| sentence.replace('\u{a0}', " ")), sentences);
 }
 
