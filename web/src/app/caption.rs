@@ -46,7 +46,7 @@ impl App {
                     { self.narrated_caption(self.suggestion()) }
                 }
                 if has_episodes {
-                    <details class="history"><summary>{ words::narration::EPISODES }</summary>{ self.episode_list() }</details>
+                    <details class="what-happened"><summary>{ words::narration::EPISODES }</summary>{ self.episode_list() }</details>
                 }
                 { self.notice() }
             </div>
@@ -62,7 +62,11 @@ impl App {
     /// The narrator's two lines. A `suggestion` takes the place of the reason.
     pub(super) fn narrated_caption(&self, suggestion: Option<String>) -> Html {
         let caption = self.model.run().narration.caption.clone();
-        memoized(CaptionProps { caption, suggestion, on_action: self.on_action.clone() }, narration::caption)
+        let has_glossary = self.model.is_laboratory();
+        memoized(
+            CaptionProps { caption, suggestion, has_glossary, on_action: self.on_action.clone() },
+            narration::caption,
+        )
     }
 
     /// The latest episodes, each of which can be replayed.

@@ -37,7 +37,7 @@ impl App {
                         { self.live_region() }
                         { memoized(ControlsProps { view: home.view.clone(), committed: home.committed, on_action: self.on_action.clone() }, home::render_controls) }
                         { self.home_timeline(home) }
-                        <section class="history" aria-label={narration::EPISODES}>
+                        <section class="what-happened" aria-label={narration::EPISODES}>
                             if !model.run().narration.episodes.is_empty() { <h2>{ narration::EPISODES }</h2>{ self.episode_list() } }
                         </section>
                         { memoized((), |()| home::render_links()) }

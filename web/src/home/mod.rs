@@ -128,6 +128,6 @@ pub fn render_controls(ControlsProps { view, committed, on_action }: &ControlsPr
 pub fn render_links() -> Html {
     let links = words::LINKS
         .iter()
-        .map(|(href, title, about)| html! { <a href={*href}><b>{ *title }</b><span>{ *about }</span></a> });
+        .map(|(href, title, about)| html! { <a href={*href} title={*about}>{ *title }</a> });
     html! { <nav class="next" aria-label={words::NEXT_STEPS}>{ for links }</nav> }
 }

@@ -1,5 +1,6 @@
 //! The narrator's parts: the strip of phases, the caption and the list of episodes.
 
+use quorumscope_figure::glossary;
 use quorumscope_lab::presentation::narration::{Caption, Episode, Topic};
 use yew::prelude::*;
 
@@ -25,21 +26,23 @@ pub struct CaptionProps {
     pub caption: Shared<Caption>,
     /// A text with glossary markup that replaces the reason.
     pub suggestion: Option<String>,
+    /// Whether the screen has the glossary that explains the marked terms.
+    pub has_glossary: bool,
     /// Callback that dispatches actions to the model.
     pub on_action: Callback<Action>,
 }
 
 /// Renders the headline, and below it the reason with the link to its rule.
-pub fn caption(CaptionProps { caption, suggestion, on_action }: &CaptionProps) -> Html {
+pub fn caption(CaptionProps { caption, suggestion, has_glossary, on_action }: &CaptionProps) -> Html {
     let class = classes!("hint", (caption.topic == Some(Topic::Violation)).then_some("violated"));
+    let reason = suggestion.as_ref().unwrap_or(&caption.principle);
     let show_rule =
         caption.rule.map(|link| click_handler(on_action, Action::Narration(NarrationAction::ShowRule(link))));
     html! {
         <p {class} data-testid="hint">
             <b>{ &caption.headline }</b>{ " " }
-            <span class="reason">
-                { &caption.detail }{ " " }{ with_tooltips(suggestion.as_ref().unwrap_or(&caption.principle)) }{ " " }
-            </span>
+            if !caption.detail.is_empty() { <span class="detail">{ &caption.detail }{ " " }</span> }
+            <span class="reason">if *has_glossary { { with_tooltips(reason) } } else { { glossary::plain(reason) } }{ " " }</span>
             if let Some(onclick) = show_rule { <button class="show-rule" data-testid="show-rule" {onclick}>{ words::SHOW_RULE }</button> }
         </p>
     }
