@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use quorumscope_core::entry::{Entry, EntryKind};
 use quorumscope_core::record::{Body, Record, StreamStart};
-use quorumscope_core::types::{LogIndex, NodeId, Term, Time, TimeDelta};
+use quorumscope_core::types::{LogIndex, NodeId, Term, Time};
 use quorumscope_lab::presentation::chart::{Chart, Charts};
 use quorumscope_lab::presentation::explanation::committed::{CommitSupport, commit_support};
 use quorumscope_lab::presentation::lanes::Lanes;
@@ -431,9 +431,9 @@ impl Cursor {
         self.remembered_position = self.remembered_position.max(self.position_in_run());
     }
 
-    /// The narrator's caption at the cursor.
-    pub(super) fn caption(&self, reading_time: TimeDelta, conditions: Conditions) -> Caption {
-        self.narrator.caption(self.position_in_run(), &self.view, reading_time, conditions)
+    /// The narrator's caption at the cursor. The viewer has read the steps up to `read_until`.
+    pub(super) fn caption(&self, read_until: Time, conditions: Conditions) -> Caption {
+        self.narrator.caption(self.position_in_run(), &self.view, read_until, conditions)
     }
 
     /// The last `count` episodes up to the cursor or the remembered position.

@@ -3,11 +3,12 @@
 //! The cursor feeds the narrator, which chooses the words (`presentation::narration`). This module asks it again
 //! whenever the view changes, and paces what screen readers hear.
 
-use quorumscope_core::types::{Time, TimeDelta};
+use quorumscope_core::types::Time;
 use quorumscope_figure::glossary;
 use quorumscope_lab::presentation::narration::{Caption, Conditions, Episode, RuleLink, Topic};
 use quorumscope_lab::presentation::step::find;
 
+use super::cursor::to_record_time;
 use super::selection::{Selection, Sheet};
 use super::{Effect, Player, Run};
 use crate::scene::motion::Micros;
@@ -41,8 +42,9 @@ pub struct Narration {
     pub episodes: Shared<Vec<Episode>>,
     /// The number of `episodes` that have begun at the cursor.
     pub begun_count: usize,
-    /// The cursor's `view_version` that the other fields describe.
+    /// The cursor's `view_version` and time that the other fields describe.
     view_version: u64,
+    time: Micros,
 }
 
 /// The facts about a run that the narrator cannot read from its records.
@@ -94,18 +96,22 @@ impl Player {
         self.sheet = Some(Sheet::Inspector);
     }
 
-    /// Updates the caption and the episodes if the view has changed, and then the text for screen readers.
+    /// Updates the caption and the episodes if the cursor has moved, and then the text for screen readers.
     pub(super) fn update_narration(&mut self) {
-        let reading_time = TimeDelta((self.linger() * READING_TIME_IN_LINGERS).whole_micros());
+        let linger = self.linger();
         let run = self.runs.inspected_mut();
-        if run.narration.view_version != run.cursor.view_version {
+        let now = run.cursor.time;
+        // An idle cluster has no records, but its latest episode still grows old.
+        if run.narration.view_version != run.cursor.view_version || (now - run.narration.time).abs() > linger {
+            let read_until = to_record_time((now - linger * READING_TIME_IN_LINGERS).max(Micros::ZERO));
             let conditions = conditions_of(run);
-            let caption = run.cursor.caption(reading_time, conditions);
+            let caption = run.cursor.caption(read_until, conditions);
             let episodes = run.cursor.episodes(MAX_EPISODES, conditions);
             let position = run.cursor.position_in_run();
 
             let narration = &mut run.narration;
             narration.view_version = run.cursor.view_version;
+            narration.time = now;
             narration.begun_count = episodes.partition_point(|episode| episode.position < position);
             if caption != *narration.caption {
                 narration.caption = Shared::new(caption);

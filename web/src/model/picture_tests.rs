@@ -1,6 +1,6 @@
 //! Checks that the picture explains failures and stale reads, and that texts mention only what it draws.
 
-use quorumscope_core::types::TimeDelta;
+use quorumscope_core::types::Time;
 use quorumscope_figure::draw::cluster::{ClusterPicture, Details, Highlights};
 use quorumscope_figure::draw::logs;
 use quorumscope_figure::shape::{Geometry, Shape, legibility_faults};
@@ -163,7 +163,7 @@ fn hints_name_no_shape_of_a_single_view() {
         let cursor = &mut page.model.player_mut().run_mut().cursor;
         for mark in &cursor.marks.clone().marks {
             cursor.seek_position(cursor.event_end(mark.position), Micros::ZERO);
-            let caption = cursor.caption(TimeDelta(0), Conditions::default());
+            let caption = cursor.caption(Time(0), Conditions::default());
             let hint = hint::next_hint(&cursor.view, Capabilities::SIMULATION, Device::Keyboard).unwrap_or_default();
             for text in [&caption.headline, &caption.detail, &caption.principle, &hint] {
                 assert_names_no_shape(text);

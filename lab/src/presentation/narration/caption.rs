@@ -4,7 +4,7 @@
 //! lasting state such as a partition, or the current write. The first two and the lasting states come from the view.
 
 use quorumscope_core::record::{Endpoint, Role};
-use quorumscope_core::types::{LogIndex, NodeId, Time, TimeDelta};
+use quorumscope_core::types::{LogIndex, NodeId, Time};
 
 use super::observation::{Kind, Observation, Slot, Topic};
 use super::wording::{self, Phrase};
@@ -54,15 +54,15 @@ pub struct RuleLink {
 }
 
 impl Narrator {
-    /// Describes `view`, which has the records before `position` folded. A step of an episode stays the main event for
-    /// at least `reading_time`, unless another one follows.
+    /// Describes `view`, which has the records before `position` folded. A step of an episode after `read_until` stays the
+    /// main event, because the viewer has not had the time to read it.
     #[must_use]
-    pub fn caption(&self, position: u64, view: &View, reading_time: TimeDelta, conditions: Conditions) -> Caption {
+    pub fn caption(&self, position: u64, view: &View, read_until: Time, conditions: Conditions) -> Caption {
         let moment = Moment {
             episodes: before(&self.episodes, position),
             writes: before(&self.writes, position),
             view,
-            reading_time,
+            read_until,
             conditions,
         };
         let write = moment.current_write();
@@ -70,6 +70,7 @@ impl Narrator {
 
         // The phases of the write go on while the caption is about a fault or a partition.
         if caption.phases.is_empty()
+            && caption.topic != Some(Topic::Violation)
             && let Some(write) = write
         {
             let phrase = wording::phrase(write);
@@ -85,7 +86,7 @@ struct Moment<'a> {
     episodes: &'a [Observation],
     writes: &'a [Observation],
     view: &'a View,
-    reading_time: TimeDelta,
+    read_until: Time,
     conditions: Conditions,
 }
 
@@ -147,7 +148,7 @@ impl<'a> Moment<'a> {
     }
 
     fn is_recent(&self, step: &Observation) -> bool {
-        self.view.at < step.at + self.reading_time
+        step.at > self.read_until
     }
 
     /// Whether the episode of `step` has yet to reach its result.

@@ -46,7 +46,8 @@ impl NarratedRun {
     }
 
     fn caption_at(&mut self, position: u64) -> Caption {
-        self.narrator.caption(position, self.timeline.view_at(position), READING_TIME, self.conditions)
+        let view = self.timeline.view_at(position);
+        self.narrator.caption(position, view, Time(view.at.0.saturating_sub(READING_TIME.0)), self.conditions)
     }
 
     /// The captions after all events, without repetitions.
