@@ -372,7 +372,7 @@ fn byzantine(kind: Kind) -> Option<Phrase> {
         Kind::Equivocated => Phrase::new("{peer} made two different proposals for position {number}")
             .because("Each needs {quorum} matching votes.")
             .by_rule("accept.prepare"),
-        Kind::OneRivalPrepared => Phrase::new("{value} has {votes} for position {number}")
+        Kind::OneRivalPrepared => Phrase::new("A quorum of {count} voted for {value} at position {number}")
             .because("Its rival would need one of the honest voters, and they vote only once per position.")
             .by_rule("prepared.quorum"),
         Kind::BothRivalsPrepared => {
