@@ -74,7 +74,7 @@ test("expectations are sentences, and have no verdict before their time", async 
 });
 
 onScreens([light(DESKTOP)], () => {
-  test("the hint explains the hybrid's fallback and leader rotation", async ({ lab }) => {
+  test("the caption explains the hybrid's fallback and leader rotation", async ({ lab }) => {
     await lab.openAt("hybrid-under-attack", 2.315);
     await expect(lab.hint).toContainText("PBFT has not begun");
     await expect(lab.hint).not.toContainText("leaves the view");

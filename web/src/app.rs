@@ -460,7 +460,7 @@ impl App {
                     { self.timeline() }
                     if model.laboratory.is_editing() { { self.step_lane() } }
                 </footer>
-                <p class="aloud" aria-live="polite" data-testid="narration">{ &model.player().narration }</p>
+                { self.live_region() }
                 if model.is_blank { { self.blank_overlay() } }
                 <Glossary />
             </div>

@@ -18,6 +18,7 @@ use super::{Effect, Notice, Origin, Player};
 use crate::document::Document;
 use crate::scenarios::{self, papers};
 use crate::scene::motion::Micros;
+use crate::shared::Shared;
 use crate::source::file::Trace;
 use crate::words::attacks;
 
@@ -256,7 +257,7 @@ impl Player {
         self.note.clear();
         self.zoom.reset(None);
         self.notice = None;
-        self.narration.clear();
+        self.announced = Shared::default();
         self.run_number += 1;
     }
 

@@ -263,7 +263,7 @@ fn playback_fast_forwards_only_idle_periods() {
         let elapsed = page.model.run().cursor.time - previous_time;
         if page.model.player().is_fast_forwarding() {
             fast_forwarded_us += elapsed.0;
-            let latest_event_time = Micros::from(page.model.run().cursor.latest.at);
+            let latest_event_time = Micros::from(page.model.run().cursor.latest_event_time);
             assert!(latest_event_time <= previous_time, "fast-forwarding skips no event: {previous_time:?}");
         } else {
             assert!(elapsed <= page.model.player().playback.speed.span(FRAME_MS) * 1.01);

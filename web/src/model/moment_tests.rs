@@ -13,8 +13,8 @@ use quorumscope_lab::scenario::Scenario;
 use super::selection::{Selection, Views};
 use super::tests::{Page, open_built_in_at};
 use super::*;
+use crate::scenarios;
 use crate::source::Response;
-use crate::{scenarios, words};
 
 /// A page whose source responds only on demand.
 struct ManualPage {
@@ -187,17 +187,12 @@ fn reopening_same_scenario_adds_no_undo_entry() {
 }
 
 #[test]
-fn hybrid_fallback_hint_is_not_view_change() {
+fn hybrid_fallback_caption_is_not_view_change() {
     let mut page = open_built_in_at("hybrid-under-attack", Micros(2_200_000.0));
     let mut hints = Vec::new();
     while page.model.run().cursor.time < Micros(2_330_000.0) {
         if page.model.run().cursor.view.leader().is_none() {
-            hints.push(hint::next_hint(
-                &page.model.run().cursor.view,
-                false,
-                page.model.run().capabilities(),
-                words::hints::Device::Keyboard,
-            ));
+            hints.push(page.model.run().narration.caption.detail.clone());
         }
         page.dispatch(Action::StepForward);
     }

@@ -1,7 +1,7 @@
 //! The stage, which shows the cluster as a ring of nodes.
 //!
 //! The background and the nodes are redrawn on each event, and moving elements on each frame. The tools and the legend
-//! are drawn on top; the legend lists only what is currently visible. The hint line is in `app::caption`.
+//! are drawn on top; the legend lists only what is currently visible. The caption is in `app::caption`.
 
 use std::collections::BTreeSet;
 
@@ -19,16 +19,16 @@ use quorumscope_lab::view::View;
 use yew::prelude::*;
 
 use super::canvas::{canvas, legend_icon, memoized_canvas, partition_canvas, px, selection_callback};
-use super::glossary::{self, with_tooltips};
+use super::glossary;
 use super::icons::{Icon, glyph};
 use super::menu;
 use super::part::memoized;
 use crate::js;
+use crate::model::Action;
 use crate::model::cursor::Recent;
 use crate::model::insight::Insight;
 use crate::model::menu::Menu;
 use crate::model::selection::{Selection, Tool};
-use crate::model::{Action, hint};
 use crate::parts::click_handler;
 use crate::scene::geometry::{Point, polygon_contains};
 use crate::scene::glide::{LayoutInputs, Transition};
@@ -39,7 +39,7 @@ use crate::scene::motion::{Micros, Pace, fade};
 use crate::scene::{ring, table};
 use crate::shared::Shared;
 use crate::source::Capabilities;
-use crate::words::{act, attacks, hints, regions, stage as words};
+use crate::words::{act, attacks, regions, stage as words};
 
 /// The props of the stage.
 #[derive(Properties, PartialEq)]
@@ -430,31 +430,4 @@ fn tool_buttons(props: &ToolsProps) -> Html {
             }
         </div>
     }
-}
-
-/// The props of the hint line.
-#[derive(PartialEq)]
-pub struct HintProps {
-    /// The view at the cursor.
-    pub view: Shared<View>,
-    /// Whether playback is running.
-    pub playing: bool,
-    /// Whether the user is selecting the nodes of a partition.
-    pub is_choosing: bool,
-    /// The source's capabilities.
-    pub capabilities: Capabilities,
-    /// A text that replaces the hint.
-    pub replacement: Option<String>,
-}
-
-/// One line that says what to try next.
-pub fn hint_line(props: &HintProps) -> Html {
-    let device = if js::matches_media("(hover: none)") { hints::Device::Touch } else { hints::Device::Keyboard };
-    let text = match &props.replacement {
-        Some(replacement) => replacement.clone(),
-        None if props.is_choosing => act::PARTITION_HINT.to_owned(),
-        None => hint::next_hint(&props.view, props.playing, props.capabilities, device),
-    };
-    let text = props.view.tabs.with_names(&text, quorumscope_figure::glossary::literal);
-    html! { <p class="hint" data-testid="hint">{ with_tooltips(&text) }</p> }
 }

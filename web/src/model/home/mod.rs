@@ -1,11 +1,10 @@
 //! The first screen.
 //!
 //! The run is an ordinary scenario, and the visitor's faults are its steps, so links, undo and the Laboratory need
-//! nothing special. The first screen adds its own pacing and `narration`. It replaces the run at [`MAX_AGE`], so that
+//! nothing special. The first screen adds its own pacing. It replaces the run at [`MAX_AGE`], so that
 //! an unattended page needs bounded memory.
 
 mod leave_behind;
-mod narration;
 
 use quorumscope_core::record::{Command, Endpoint};
 use quorumscope_core::types::NodeId;
@@ -25,7 +24,6 @@ use crate::scene::motion::{Micros, Pace};
 use crate::shared::Shared;
 use crate::words::home as words;
 use leave_behind::LeaveBehind;
-use narration::Announcements;
 
 /// The protocols on offer, with their scenarios.
 pub const PROTOCOLS: [(ProtocolName, &str); 4] = [
@@ -72,9 +70,6 @@ pub struct Home {
     pub committed: u64,
     /// The latest time that the visitor has seen. The source computes further ahead.
     furthest_time: Micros,
-    /// The cursor's time after the last action.
-    cursor_time: Micros,
-    announcements: Announcements,
     /// Whether a message that is worth following is in flight or waits for a disk.
     is_busy: bool,
     /// The faults of the replaced run, until the new one has opened.
@@ -99,17 +94,10 @@ impl Home {
             recent: Shared::default(),
             committed: 0,
             furthest_time: Micros::ZERO,
-            cursor_time: Micros::ZERO,
-            announcements: Announcements::default(),
             is_busy: false,
             inherited_faults: Vec::new(),
             leave_behind: None,
         }
-    }
-
-    /// Describes what the cluster is doing at the cursor.
-    pub fn narration(&self) -> String {
-        narration::describe(&self.view, &self.announcements)
     }
 
     /// The start and end of the timeline.
@@ -188,8 +176,6 @@ impl Home {
         self.protocol = protocol;
         self.recent = Shared::default();
         self.furthest_time = Micros::ZERO;
-        self.cursor_time = Micros::ZERO;
-        self.announcements = Announcements::default();
         self.inherited_faults = inherited_faults;
         self.leave_behind = None;
         effects
@@ -219,7 +205,6 @@ impl Home {
         if commands.is_empty() || self.player.is_computing() {
             return Vec::new();
         }
-        self.announcements = Announcements::for_commands(&commands);
         self.furthest_time = self.player.run().cursor.time;
         self.player.playback.playing = true;
         let mut effects = Vec::new();
@@ -259,13 +244,6 @@ impl Home {
         if !had_diverged && has_diverged(&self.player.run().cursor.view) {
             self.player.playback.playing = false;
         }
-
-        let cursor = &self.player.run().cursor;
-        self.cursor_time = cursor.time;
-        self.announcements.advance(frame_ms);
-        if self.view != cursor.view {
-            self.announcements.observe(&self.view, &cursor.view);
-        }
         self.player.prefetch()
     }
 
@@ -277,13 +255,7 @@ impl Home {
         }
 
         let cursor = &run.cursor;
-        // A command rounds the time down to a whole microsecond, which is not a seek.
-        let has_jumped = (self.cursor_time - cursor.time).abs() >= Micros(1.0);
-        if has_jumped {
-            self.announcements = Announcements::default();
-        }
-        self.cursor_time = cursor.time;
-        self.furthest_time = self.furthest_time.max(self.cursor_time);
+        self.furthest_time = self.furthest_time.max(cursor.time);
 
         if self.view != cursor.view {
             let writes = cursor.committed_requests();
@@ -299,7 +271,7 @@ impl Home {
     }
 }
 
-/// Whether `scenario` is one of [`PROTOCOLS`] with only such faults as the narration can describe.
+/// Whether `scenario` is one of [`PROTOCOLS`] with only such faults as the first screen can inject.
 fn is_home_run(scenario: &Scenario) -> bool {
     let is_fault = |step: &Step| {
         matches!(
@@ -346,7 +318,10 @@ fn has_activity(view: &View) -> bool {
         has_effect && !view_model::message_label(view, message, &view_model::message_display(content)).name.is_empty()
     };
 
-    let shows_response = narration::latest_write(view).is_some_and(|(_, write)| write.completion.is_some());
+    // Only one write is outstanding at a time.
+    let latest_write =
+        view.clients.values().filter_map(|client| client.operations.last()).max_by_key(|write| write.invoked_at);
+    let shows_response = latest_write.is_some_and(|write| write.completion.is_some());
     shows_response
         || view.messages.values().any(is_worth_following)
         || view.nodes.values().any(|node| !node.waiting.is_empty())
