@@ -9,8 +9,9 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use quorumscope_core::record::{Body, Endpoint, Record};
+use quorumscope_core::rules::Rule;
 use quorumscope_core::types::{NodeId, RecordId, Time};
-use quorumscope_lab::presentation::explanation::{self, Explanation};
+use quorumscope_lab::presentation::explanation::{self, Explanation, premises};
 use quorumscope_lab::presentation::narrate;
 use quorumscope_lab::scenario::{ProtocolName, is_kind, parse_duration, unknown};
 use quorumscope_lab::view::Content;
@@ -108,6 +109,7 @@ impl ShowOptions {
         order: &[RecordId],
         records: &BTreeMap<RecordId, Record>,
         protocol: ProtocolName,
+        rules_off: &[Rule],
     ) -> String {
         let lookup = |id: RecordId| records.get(&id);
         let mut text = String::new();
@@ -125,7 +127,7 @@ impl ShowOptions {
             }
 
             let explanation = explanation::explain(record, protocol, lookup);
-            let reasons = if self.reasons { format_reasons(&explanation) } else { String::new() };
+            let reasons = if self.reasons { format_reasons(&explanation, rules_off) } else { String::new() };
             // With `--reasons`, print the full explanation, which adds the deciding values to the short line.
             let (sentence, has_full_stop) = match line {
                 Some(line) if !self.reasons => (line, false),
@@ -190,11 +192,12 @@ fn causing_message(record: &Record, records: &BTreeMap<RecordId, Record>) -> Opt
 }
 
 /// Formats the rule's purpose, its source in the paper and its name.
-fn format_reasons(explanation: &Explanation) -> String {
+fn format_reasons(explanation: &Explanation, rules_off: &[Rule]) -> String {
     let rules = explanation.rules.join(", ");
     let sources: Vec<&str> = [explanation.paper, &rules].into_iter().filter(|source| !source.is_empty()).collect();
     let sources = if sources.is_empty() { String::new() } else { format!("[{}]", sources.join("; ")) };
-    format!("{} {sources}", quorumscope_figure::glossary::plain(explanation.principle)).trim().to_owned()
+    let principle = premises::qualify_by_rules(explanation.principle, &explanation.rules, rules_off);
+    format!("{} {sources}", quorumscope_figure::glossary::plain(&principle)).trim().to_owned()
 }
 
 fn comma_list(names: impl IntoIterator<Item = impl Display>) -> String {

@@ -95,7 +95,9 @@ fn show_trace(arguments: &ShowOptions) -> Result<ExitCode, Failure> {
     })?;
     let protocol = ProtocolName::named(&summary.header.protocol).unwrap_or(ProtocolName::Raft);
     arguments.check_nodes(&records)?;
-    let lines = arguments.format_records(&order, &records, protocol);
+    let scenario = summary.header.scenario.as_deref().and_then(|toml| Scenario::from_toml(toml).ok());
+    let rules_off = scenario.map(|scenario| scenario.rules_off).unwrap_or_default();
+    let lines = arguments.format_records(&order, &records, protocol, &rules_off);
     if lines.is_empty() {
         eprintln!("quorumscope: {}", arguments.explain_empty(&records));
     }

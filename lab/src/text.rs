@@ -169,6 +169,25 @@ impl TemplateValue for Count {
     }
 }
 
+/// The names of the first simulated clients, in the order of their ids.
+const CLIENT_NAMES: [&str; 6] = ["Ann", "Bob", "Cat", "Dan", "Eli", "Fay"];
+
+/// Returns the name of a simulated client: Ann for `c1`, Bob for `c2`, and so on. Later clients have none.
+#[must_use]
+pub fn client_name(client: ClientId) -> Option<&'static str> {
+    CLIENT_NAMES.get(usize::try_from(client.0).ok()?.checked_sub(1)?).copied()
+}
+
+/// Formats a client by its name, or by its id if it has none.
+pub(crate) fn format_client(client: ClientId) -> String {
+    client_name(client).map_or_else(|| client.to_string(), String::from)
+}
+
+/// Formats a Raft term for a sentence: `term 2`.
+pub(crate) fn format_term(term: Term) -> String {
+    format!("term {}", term.0)
+}
+
 /// Formats an entry's index and term as a pair: `(7, t1)`.
 pub(crate) fn format_index_and_term(index: LogIndex, term: Term) -> String {
     format!("({index}, {term})")

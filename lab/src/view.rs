@@ -161,6 +161,8 @@ pub struct NodeView {
     pub clock: ClockView,
     /// Role, term, commit index, timer, votes and replication progress. Empty while the node is down.
     pub status: NodeStatus,
+    /// The highest index on disk that the node knew to be committed at its last crash.
+    pub commit_at_crash: LogIndex,
     /// The last compacted entry. `log` starts right after it.
     pub base: LogBase,
     /// The in-memory log, or the durable log while the node is down.
@@ -221,11 +223,32 @@ impl NodeView {
         self.entry(index).map(|entry| entry.term)
     }
 
+    /// Returns the highest index that the node knows to be committed, or that it knew when it crashed.
+    #[must_use]
+    pub fn known_commit(&self) -> LogIndex {
+        if self.liveness == Liveness::Crashed {
+            self.commit_at_crash.max(self.status.commit).max(self.base.index)
+        } else {
+            self.status.commit
+        }
+    }
+
     /// Returns the index of the last log entry.
     #[must_use]
     pub fn last_index(&self) -> LogIndex {
         LogIndex(self.base.index.0 + self.log.len() as u64)
     }
+}
+
+/// Returns the last entry on disk that is in the committed part of the log in memory, whose terms `term_in_memory`
+/// gives. A crash can bring back older entries, if the write that replaces them is lost.
+pub(crate) fn last_committed_on_disk(
+    stored: &[Arc<Entry>],
+    commit: LogIndex,
+    term_in_memory: &dyn Fn(LogIndex) -> Option<Term>,
+) -> LogIndex {
+    let is_committed = |entry: &&Arc<Entry>| entry.index <= commit && term_in_memory(entry.index) == Some(entry.term);
+    stored.iter().rfind(is_committed).map_or(LogIndex::ZERO, |entry| entry.index)
 }
 
 /// How a node's clock relates to global time.

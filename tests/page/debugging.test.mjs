@@ -32,7 +32,7 @@ onScreens([DESKTOP, TOUCH], () => {
     await expect(count).toHaveText(`${number - 1} of ${total}`);
     await lab.checkScreen("hit");
     await field.fill("n1 nothing of the kind");
-    await expect(count).toHaveText("Nothing found");
+    await expect(count).toHaveText(/^Nothing found; searched up to /);
     expect(await axe(page)).toEqual([]);
   });
 });

@@ -8,8 +8,8 @@ use std::rc::Rc;
 use quorumscope_core::internal::small_sort;
 use quorumscope_core::machine::any::MachineKind;
 use quorumscope_core::rules::Rule;
-use quorumscope_core::types::Time;
-use quorumscope_lab::scenario::{Fact, Scenario, Step, StepCommand};
+use quorumscope_core::types::{Time, TimeDelta};
+use quorumscope_lab::scenario::{Fact, Scenario, Step, StepCommand, When};
 
 use crate::model::speed::{Speed, latency};
 
@@ -78,6 +78,22 @@ impl Document {
     /// Returns the scenario's steps.
     pub fn steps(&self) -> &[Step] {
         self.parsed().map_or(&[], |scenario| &scenario.steps)
+    }
+
+    /// Returns the time by which the steps have had their effect: `settling_time` after the last one, unless the
+    /// expectations end earlier. Zero if there are no steps.
+    pub fn script_end(&self, settling_time: TimeDelta) -> Time {
+        let (Some(scenario), Some(last_step)) = (self.parsed(), self.steps().iter().map(|step| step.at).max()) else {
+            return Time(0);
+        };
+        let deadlines = scenario.expect.iter().filter_map(|expect| match expect.when {
+            When::At(at) | When::By(at) => Some(at),
+            When::Always => None,
+        });
+        match deadlines.max() {
+            Some(last_deadline) if last_deadline > last_step => last_deadline.min(last_step + settling_time),
+            Some(_) | None => last_step + settling_time,
+        }
     }
 
     /// Returns the kind of replicated state machine.

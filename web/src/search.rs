@@ -1,6 +1,7 @@
 //! The picker's search over the papers' runs, scenarios, lessons, challenges, rules, rule switches and the other pages.
 //!
-//! Results that match every word of the query come first. If they are few, the closest others follow.
+//! A result with the query as its name comes first, then the lessons on the topic, and then the other results that match
+//! every word. If they are few, the closest others follow.
 //! Case, punctuation and the spelling of compounds do not matter, so `nextIndex`,
 //! `next index` and `nextindex` are the same query.
 
@@ -8,6 +9,7 @@ use quorumscope_core::rules::Rule;
 use quorumscope_figure::{challenges, glossary};
 use quorumscope_lab::scenario::ProtocolName;
 
+use crate::lessons::Lesson;
 use crate::scenarios::papers::{self, PAPER_RUNS};
 use crate::scenarios::{self, BuiltInScenario};
 use crate::words::{bar, guide, rules};
@@ -31,6 +33,27 @@ const SITUATION_KEYWORDS: [(Rule, &str); 8] = [
     (Rule::PbftJoinViewChange, "view change stuck; replica alone; liveness"),
 ];
 
+/// The topics of each lesson, separated by `|`. A lesson mentions many more, which do not raise its rank.
+const LESSON_TOPICS: [(&str, &str); 17] = [
+    ("why-agree", "consensus|replicated state machine"),
+    ("first-election", "RequestVote|candidate|election timeout|majority vote"),
+    ("split-vote", "randomized timeout|tie"),
+    ("log-replication", "AppendEntries|commit index|committed entry"),
+    ("cut-off-leader", "network partition|two leaders|minority"),
+    ("higher-term", "pre-vote|disruptive server"),
+    ("log-repair", "nextIndex|consistency check|log matching|conflicting entries"),
+    ("figure-8", "commit entries from a previous term"),
+    ("stale-read", "linearizable read|read index"),
+    ("snapshot", "log compaction|InstallSnapshot"),
+    ("membership-change", "joint consensus|reconfiguration|configuration change"),
+    ("pbft-normal-case", "PBFT normal case|pre-prepare phase|commit phase|three phases|prepared|2f+1"),
+    ("pbft-two-faced-primary", "Byzantine primary|equivocation|equivocating primary|3f+1"),
+    ("pbft-view-change", "new-view|prepared certificate"),
+    ("pbft-checkpoints", "stable checkpoint|watermarks|garbage collection|state transfer"),
+    ("paxos-single-decree", "ballot|promise|acceptor"),
+    ("hotstuff-chain", "quorum certificate|locked block"),
+];
+
 /// The prefix of a word that stands for a figure's number.
 const FIGURE_PREFIX: &str = "figure#";
 
@@ -43,6 +66,19 @@ pub enum Target {
     Link(String),
 }
 
+/// How well a result fits the query. Better ranks come first.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Rank {
+    /// The query is the title.
+    Name,
+    /// The query is the part of the title before or after its colon, such as `Figure 7` or `log repair`.
+    PartOfName,
+    /// The result is a lesson on the query's topic.
+    Lesson,
+    /// The result only mentions the query's words.
+    Mention,
+}
+
 /// A search result.
 pub struct Hit {
     /// The heading under which the result is listed.
@@ -51,6 +87,7 @@ pub struct Hit {
     pub title: String,
     /// The destination.
     pub target: Target,
+    rank: Rank,
 }
 
 impl Hit {
@@ -70,20 +107,24 @@ struct PartialMatch {
     hit: Hit,
 }
 
-/// Returns the results for a query, group by group. An empty query lists all runs, and nothing else.
+/// Returns the results for a query, by rank and then group by group. An empty query lists all runs, and nothing else.
 pub fn search(input: &str) -> Vec<Hit> {
     // The parts of a compound must be adjacent: `pre-vote` is not `previous` and `vote`.
-    let mut query = tokenize(&input.to_lowercase().replace('-', ""));
+    let mut query = tokenize(&input.to_lowercase().replace('-', "").replace(" + ", "+"));
     query.retain(|word| !STOP_WORDS.split(' ').any(|stop_word| stop_word == word));
-    let mut hits = Vec::new();
+    let query_name = comparable_name(input);
+    let mut hits: Vec<Hit> = Vec::new();
     let mut partial_matches = Vec::new();
-    let mut add_if_matching = |group: &'static str, title: &str, keywords: &[&str], target: Target| {
+    // `default_rank` applies unless the query names the title.
+    let mut add_if_matching = |group: &'static str, title: &str, keywords: &[&str], default_rank: Rank, target| {
         let words = tokenize(&format!("{title} {}", keywords.join(" ")));
         let word_matches: Vec<bool> = query.iter().map(|query_word| matches_word(&words, query_word)).collect();
-        if !word_matches.contains(&false) {
-            hits.push(Hit { group, title: title.into(), target });
+        let rank = rank_of_title(title, &query_name).min(default_rank);
+        if rank < Rank::Mention || !word_matches.contains(&false) {
+            let position = hits.partition_point(|hit| hit.rank <= rank);
+            hits.insert(position, Hit { group, title: title.into(), target, rank });
         } else if word_matches.contains(&true) {
-            let hit = Hit { group: bar::CLOSEST_MATCHES, title: format!("{title} ({group})"), target };
+            let hit = Hit { group: bar::CLOSEST_MATCHES, title: format!("{title} ({group})"), target, rank };
             partial_matches.push(PartialMatch { word_matches, hit });
         }
     };
@@ -94,13 +135,14 @@ pub fn search(input: &str) -> Vec<Hit> {
             guide::RUNS_HEADING,
             built_in.title,
             &[built_in.aliases, built_in.id, run.sections],
+            Rank::Mention,
             Target::Scenario(built_in),
         );
     }
     for protocol in ProtocolName::ALL {
         for built_in in scenarios::embeddable().filter(|built_in| built_in.protocol() == protocol) {
             let group = protocol.presentation().title;
-            add_if_matching(group, built_in.title, &[built_in.aliases, built_in.id, group], Target::Scenario(built_in));
+            add_if_matching(group, built_in.title, &[built_in.aliases, built_in.id, group], Rank::Mention, Target::Scenario(built_in));
         }
     }
     if query.is_empty() {
@@ -112,7 +154,8 @@ pub fn search(input: &str) -> Vec<Hit> {
         for page in &lesson.file.pages {
             keywords.push(&page.source);
         }
-        add_if_matching(bar::LESSONS, &lesson.file.name, &keywords, Target::Link(lessons::link::fragment(&lesson, 0)));
+        let rank = if is_lesson_on(&lesson, &query) { Rank::Lesson } else { Rank::Mention };
+        add_if_matching(bar::LESSONS, &lesson.file.name, &keywords, rank, Target::Link(lessons::link::fragment(&lesson, 0)));
     }
 
     for lesson in lessons::all() {
@@ -120,14 +163,14 @@ pub fn search(input: &str) -> Vec<Hit> {
             let number = index + 1;
             let title = format!("{}, page {number}: {}", lesson.file.name, glossary::plain(&page.question.text));
             let target = Target::Link(format!("{}/{number}", lessons::link::fragment(&lesson, 0)));
-            add_if_matching(bar::QUESTIONS, &title, &[&page.text.text, &page.explanation.text, &page.source], target);
+            add_if_matching(bar::QUESTIONS, &title, &[&page.text.text, &page.explanation.text, &page.source], Rank::Mention, target);
         }
     }
 
     for challenge in challenges::all() {
         let url = challenges::link::fragment(&challenge, &[]);
         let keywords = [&challenge.file.about, challenge.scenario.protocol.name(), &url];
-        add_if_matching(bar::CHALLENGES, &challenge.file.name, &keywords, Target::Link(url.clone()));
+        add_if_matching(bar::CHALLENGES, &challenge.file.name, &keywords, Rank::Mention, Target::Link(url.clone()));
     }
 
     for paper in [ProtocolName::Raft, ProtocolName::Pbft].into_iter().filter_map(ProtocolName::paper) {
@@ -140,6 +183,7 @@ pub fn search(input: &str) -> Vec<Hit> {
                     bar::PAPER_RULES,
                     &title,
                     &[&handler.source, &rule.operands.join(" "), &rule.why],
+                    Rank::Mention,
                     target,
                 );
             }
@@ -153,21 +197,51 @@ pub fn search(input: &str) -> Vec<Hit> {
             Some((_, keywords)) => *keywords,
             None => "",
         };
+        let rank = if comparable_name(rule.name()) == query_name { Rank::Name } else { Rank::Mention };
         add_if_matching(
             bar::SWITCHES,
             &title,
             &[rule.name(), source, situation, "rule"],
+            rank,
             Target::Link(format!("#without={}", rule.name())),
         );
     }
 
     for (url, title, keywords) in bar::PAGES {
-        add_if_matching(bar::OTHER_PAGES, title, &[keywords], Target::Link(url.into()));
+        add_if_matching(bar::OTHER_PAGES, title, &[keywords], Rank::Mention, Target::Link(url.into()));
     }
 
     let missing_count = MIN_RESULTS.saturating_sub(hits.len());
     hits.append(&mut closest_matches(partial_matches, query.len(), missing_count));
     hits
+}
+
+/// Reduces a name to its letters and digits, so that case, punctuation and the spelling of compounds do not matter.
+fn comparable_name(name: &str) -> String {
+    tokenize(name).concat()
+}
+
+/// Ranks a title against the query's [`comparable_name`].
+fn rank_of_title(title: &str, query_name: &str) -> Rank {
+    if comparable_name(title) == query_name {
+        return Rank::Name;
+    }
+    let Some((label, topic)) = title.split_once(": ") else { return Rank::Mention };
+    // A label such as `Raft Figure 7` begins with a protocol, which a query may omit. `PBFT` alone is not a name.
+    let is_label = label.split_once(' ').is_some_and(|(_, figure)| {
+        comparable_name(label) == query_name || (figure.starts_with("Figure") && comparable_name(figure) == query_name)
+    });
+    if is_label || comparable_name(topic) == query_name { Rank::PartOfName } else { Rank::Mention }
+}
+
+/// Whether the lesson's name or one of its topics has every word of the query.
+fn is_lesson_on(lesson: &Lesson, query: &[String]) -> bool {
+    let listed = LESSON_TOPICS.iter().find(|(id, _)| lesson.id() == Some(id));
+    let topics = listed.map_or("", |(_, topics)| topics);
+    topics.split('|').any(|topic| {
+        let words = tokenize(&format!("{} {topic}", lesson.file.name));
+        query.iter().all(|query_word| matches_word(&words, query_word))
+    })
 }
 
 /// Returns the best `count` results. Rare words count more.
@@ -193,16 +267,19 @@ fn closest_matches(mut partial_matches: Vec<PartialMatch>, word_count: usize, co
     best_hits
 }
 
-/// Splits a text into lower-case words and numbers. `§5.4.2` is one number, and `Fig. 7` becomes `figure#7`.
+/// Splits a text into lower-case words and numbers. `§5.4.2` and `2f+1` are each one number, and `Fig. 7` becomes
+/// `figure#7`.
 fn tokenize(text: &str) -> Vec<String> {
     let mut spaced = String::new();
     let mut previous = ' ';
     for letter in text.chars() {
         let starts_camel_case_word = previous.is_ascii_lowercase() && letter.is_ascii_uppercase();
-        if starts_camel_case_word || previous.is_alphabetic() != letter.is_alphabetic() {
+        let continues_formula = matches!((previous, letter), ('0'..='9', 'f') | ('f', '+'));
+        if !continues_formula && (starts_camel_case_word || previous.is_alphabetic() != letter.is_alphabetic()) {
             spaced.push(' ');
         }
-        spaced.push(if letter.is_alphanumeric() || letter == '.' { letter.to_ascii_lowercase() } else { ' ' });
+        let is_kept = letter.is_alphanumeric() || letter == '.' || continues_formula;
+        spaced.push(if is_kept { letter.to_ascii_lowercase() } else { ' ' });
         previous = letter;
     }
 
@@ -266,16 +343,50 @@ mod tests {
             ("figure 7|Fig. 7|fig7|log repair|nextIndex|next index|nextindex|section 5.4.1", "raft-figure-7"),
             ("§5.4.2|previous terms|Figure 8 of the Raft paper|figure 8(d)", "raft-figure-8d"),
             ("figure 1|commit phase|preprepare", "pbft-figure-1"),
-            ("joint consensus|figure 11", "raft-figure-11"),
+            ("C_old,new|figure 11", "raft-figure-11"),
             ("watermark|high water mark|§4.3", "pbft-checkpoint"),
             ("pre-vote|prevote", "one-way-cut"),
-            ("network partition", "cut-off-leader"),
+            ("network partition", "check-quorum"),
             ("equivocating", "pbft-two-faced-primary"),
             ("paxos livelock", "paxos-duelling-proposers"),
         ] {
             for input in queries.split('|') {
-                assert_eq!(result_ids(input).first(), Some(&format!("scenario-{id}")), "{input}");
+                let first_run = result_ids(input).into_iter().find(|result| result.starts_with("scenario-"));
+                assert_eq!(first_run, Some(format!("scenario-{id}")), "{input}");
             }
+        }
+    }
+
+    #[test]
+    fn exact_names_come_first() {
+        let mut names: Vec<String> = scenarios::all().map(|built_in| built_in.title.into()).collect();
+        names.extend(lessons::all().map(|lesson| lesson.file.name.clone()));
+        names.extend(challenges::all().map(|challenge| challenge.file.name.clone()));
+        for name in names {
+            assert_eq!(search(&name.to_lowercase())[0].title, name);
+        }
+        assert_eq!(result_ids("fig. 7")[0], "scenario-raft-figure-7");
+        assert_eq!(result_ids("pbft.quorum")[0], "link-#without=pbft.quorum");
+    }
+
+    #[test]
+    fn lesson_on_topic_follows_names() {
+        assert!(lessons::all().all(|lesson| LESSON_TOPICS.iter().any(|(id, _)| lesson.id() == Some(id))));
+        for (input, position, id) in [
+            ("commit phase", 0, "pbft-normal-case"),
+            ("2f + 1", 0, "pbft-normal-case"),
+            ("watermark", 0, "pbft-checkpoints"),
+            ("Network partition", 1, "cut-off-leader"),
+            ("joint consensus", 2, "membership-change"),
+        ] {
+            assert_eq!(result_ids(input)[position], format!("link-#learn={id}"), "{input}");
+        }
+    }
+
+    #[test]
+    fn formula_matches_as_a_whole() {
+        for hit in search("2f+1") {
+            assert!(hit.title.contains("PBFT"), "{}", hit.title);
         }
     }
 

@@ -30,7 +30,7 @@ struct Decided {
 }
 
 /// The safety checker for Byzantine protocols: agreement, validity and integrity among honest nodes.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug)]
 pub struct ByzantineChecks {
     /// The decided entries, starting at index 1.
     decided: Arc<Vec<Decided>>,
@@ -45,6 +45,18 @@ pub struct ByzantineChecks {
 }
 
 impl ByzantineChecks {
+    /// Creates the checker for a protocol that calls its terms `term_noun`, such as `view`.
+    #[must_use]
+    pub fn new(term_noun: &'static str) -> Self {
+        Self {
+            decided: Arc::default(),
+            unreported: Vec::new(),
+            sent_requests: Arc::default(),
+            last_durable_index: LiteMap::new(),
+            execution: Execution::new(term_noun),
+        }
+    }
+
     fn report(&mut self, at: Time, node: NodeId, finding: Finding) {
         self.execution.report(at, Some(node), finding);
     }
@@ -55,7 +67,7 @@ impl ByzantineChecks {
             if Arc::ptr_eq(&decided.entry, entry) || decided.entry == *entry {
                 return None;
             }
-            let (description, decided_description) = describe_both(entry, &decided.entry);
+            let (description, decided_description) = describe_both(entry, &decided.entry, self.execution.term_noun);
             let detail = format!(
                 "{node} decided {description} at index {}, but {} decided {decided_description}",
                 entry.index, decided.first_node
@@ -82,8 +94,8 @@ impl ByzantineChecks {
         if self.sent_requests.contains_key(&(entry.number, entry.client, Hash256::of(&entry.payload))) {
             return None;
         }
-        let detail =
-            format!("{node} decided {} at index {}, which its client never sent", describe(entry), entry.index);
+        let description = describe(entry, self.execution.term_noun);
+        let detail = format!("{node} decided {description} at index {}, which its client never sent", entry.index);
         Some((VALIDITY, detail))
     }
 

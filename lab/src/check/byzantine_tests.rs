@@ -41,7 +41,7 @@ struct Fixture(ByzantineChecks);
 
 impl Fixture {
     fn new() -> Self {
-        let mut checks = ByzantineChecks::default();
+        let mut checks = ByzantineChecks::new("view");
         checks.on_request(&proposal(1, b"a"));
         checks.on_request(&proposal(2, b"b"));
         Self(checks)
@@ -91,7 +91,7 @@ fn checker_accepts_matching_logs() {
 fn conflicting_entries_violate_agreement() {
     let mut fixture = Fixture::new();
     fixture.append_to_log(1, &[entry(1, 1, b"a")]).append_to_log(2, &[entry(1, 2, b"b")]);
-    fixture.assert_violates(AGREEMENT, "n2 decided c1 #2 (t0) at index 1, but n1 decided c1 #1 (t0)");
+    fixture.assert_violates(AGREEMENT, "n2 decided c1 #2 (view 0) at index 1, but n1 decided c1 #1 (view 0)");
 }
 
 #[test]

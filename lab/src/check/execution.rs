@@ -13,6 +13,7 @@ use quorumscope_core::types::{Digest, LogIndex, NodeId, Time};
 
 use super::oracle::{Finding, vec_index};
 use super::property::STATE_MACHINE_SAFETY;
+use crate::text::format_client;
 use crate::view::Violation;
 
 /// The maximum number of violations reported per property and run. Once violated, a property can fail on every event.
@@ -29,8 +30,10 @@ struct FirstApplied {
 }
 
 /// The first entry and state at each index, and the violations found.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug)]
 pub(crate) struct Execution {
+    /// The protocol's word for a term, such as `view`.
+    pub(crate) term_noun: &'static str,
     /// By index: the first entry applied, and its node.
     applied: Arc<Vec<Option<FirstApplied>>>,
     /// By index: the state of the first node that took or installed a snapshot there.
@@ -40,6 +43,16 @@ pub(crate) struct Execution {
 }
 
 impl Execution {
+    pub(crate) fn new(term_noun: &'static str) -> Self {
+        Self {
+            term_noun,
+            applied: Arc::default(),
+            states: Arc::default(),
+            findings: Vec::new(),
+            counts_by_property: LiteMap::new(),
+        }
+    }
+
     /// Checks an applied entry against the first entry that any node applied at the same index.
     pub(crate) fn on_applied(&mut self, at: Time, node: NodeId, entry: &Arc<Entry>) {
         if entry.kind == EntryKind::Elided {
@@ -50,7 +63,7 @@ impl Execution {
             if Arc::ptr_eq(first, entry) || first == entry {
                 return;
             }
-            let (description, first_description) = describe_both(entry, first);
+            let (description, first_description) = describe_both(entry, first, self.term_noun);
             let detail = format!(
                 "{node} applied {description} at index {}, but {first_node} applied {first_description}",
                 entry.index
@@ -99,12 +112,12 @@ impl Execution {
     }
 }
 
-/// Describes the content of an entry: `c1's “set x = 1”`. Other payloads are named by their request number.
+/// Describes the content of an entry: `Ann's “set x = 1”`. Other payloads are named by their request number.
 pub(crate) fn describe_content(entry: &Entry) -> String {
     let Entry { client, number, .. } = entry;
     match entry.kind {
         EntryKind::Command => match command_text(entry) {
-            Some(command) => format!("{client}'s “{command}”"),
+            Some(command) => format!("{}'s “{command}”", format_client(*client)),
             None => format!("{client} {number}"),
         },
         EntryKind::Configuration => "a configuration".into(),
@@ -124,20 +137,20 @@ fn command_text(entry: &Entry) -> Option<String> {
     })
 }
 
-/// Describes an entry by its content and its term.
-pub(crate) fn describe(entry: &Entry) -> String {
+/// Describes an entry by its content and its term: `a no-op (view 2)`.
+pub(crate) fn describe(entry: &Entry, term_noun: &str) -> String {
     let content = describe_content(entry);
-    let term = entry.term.within_instance();
+    let term = entry.term.within_instance().0;
     match entry.term.instance() {
-        0 => format!("{content} ({term})"),
-        instance => format!("{content} ({term} of instance {instance})"),
+        0 => format!("{content} ({term_noun} {term})"),
+        instance => format!("{content} ({term_noun} {term} of instance {instance})"),
     }
 }
 
 /// Describes two entries with enough detail to tell them apart.
-pub(crate) fn describe_both(first: &Entry, second: &Entry) -> (String, String) {
-    let first_text = describe(first);
-    let second_text = describe(second);
+pub(crate) fn describe_both(first: &Entry, second: &Entry, term_noun: &str) -> (String, String) {
+    let first_text = describe(first, term_noun);
+    let second_text = describe(second, term_noun);
     if first_text != second_text {
         return (first_text, second_text);
     }

@@ -134,7 +134,7 @@ impl Oracle {
             let is_known_to_leader = decided.in_term <= term;
             let is_appended_again = terms.get(vec_index(decided.entry.index)) == Some(removed_term);
             if is_known_to_leader && decided.entry.term == *removed_term && !is_appended_again {
-                return Some(durability_violation(decided, "the node has removed it"));
+                return Some(durability_violation(decided, node, "has removed it from its log"));
             }
         }
         None
@@ -165,7 +165,7 @@ impl Oracle {
     pub(super) fn on_durable(&mut self, node: NodeId, image: StoredLog<'_>, from: LogIndex) -> Vec<Finding> {
         let mut findings = Vec::new();
         let voter = voter_record(&mut self.voters, node);
-        if let Some(finding) = check_no_committed_entry_lost(&self.decided, voter, image, from) {
+        if let Some(finding) = check_no_committed_entry_lost(&self.decided, node, voter, image, from) {
             findings.push(finding);
         }
         let snapshot = image.snapshot.map_or(LogIndex::ZERO, |snapshot| snapshot.meta.index);
@@ -266,12 +266,12 @@ impl Oracle {
                 let local_entry = entry_at(decided.entry.index)?;
                 if decided.entry.term != local_entry.term {
                     let detail = format!(
-                        "{} was committed at index {} in {}, but {} is committed there in {}",
+                        "{} was committed at index {} in term {}, but {} is committed there in term {}",
                         describe_content(&decided.entry),
                         local_entry.index,
-                        decided.in_term,
+                        decided.in_term.0,
                         describe_content(&local_entry),
-                        entry.term
+                        entry.term.0
                     );
                     return Some((DECIDED_IS_FINAL, detail));
                 }
@@ -317,16 +317,17 @@ fn check_snapshot(decided: &[Decided], image: StoredLog<'_>) -> Option<Finding> 
     if index == LogIndex::ZERO || committed == Some(term) {
         return None;
     }
-    let committed_text = committed.map_or_else(|| "nothing".to_owned(), |term| term.to_string());
+    let committed_text = committed.map_or_else(|| "nothing".to_owned(), |term| format!("an entry of term {}", term.0));
     Some((
         COMMIT_IS_DECIDED,
-        format!("the snapshot ends at index {index} ({term}), but {committed_text} is committed there"),
+        format!("the snapshot ends at index {index} (term {}), but {committed_text} is committed there", term.0),
     ))
 }
 
 /// Finds the first committed entry that vanished from the disk although it is still in the node's in-memory log.
 fn check_no_committed_entry_lost(
     decided: &[Decided],
+    node: NodeId,
     voter: &VoterRecord,
     image: StoredLog<'_>,
     from: LogIndex,
@@ -342,18 +343,23 @@ fn check_no_committed_entry_lost(
         }
         let cause = match stored_term_at(image, entry.index) {
             Some(term) if term == entry.term => continue,
-            Some(term) => format!("the store now holds {term} there"),
-            None => format!("the store now ends at index {}", image.last_index()),
+            Some(term) => format!("now stores an entry of term {} there", term.0),
+            None => format!("now stores entries only up to index {}", image.last_index()),
         };
-        return Some(durability_violation(committed, &cause));
+        return Some(durability_violation(committed, node, &cause));
     }
     None
 }
 
-fn durability_violation(decided: &Decided, cause: &str) -> Finding {
+/// Reports that `node` has lost a committed entry. `loss` completes a sentence about the node.
+fn durability_violation(decided: &Decided, node: NodeId, loss: &str) -> Finding {
     let Decided { entry, in_term } = decided;
-    let detail =
-        format!("index {} ({}) was committed in {in_term} and durable on this node; {cause}", entry.index, entry.term);
+    let detail = format!(
+        "{} was committed at index {} in term {}, but {node} {loss}",
+        describe_content(entry),
+        entry.index,
+        in_term.0
+    );
     (DURABILITY, detail)
 }
 

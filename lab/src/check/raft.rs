@@ -28,6 +28,7 @@ use super::property::{
     COMMIT_IS_DECIDED, ELECTION_SAFETY, LEADER_APPEND_ONLY, LEADER_COMPLETENESS, LOG_MATCHING, LOG_TIME,
 };
 use super::{AfterStep, Checks, StoredLog};
+use crate::text::format_term;
 use crate::view::Violation;
 
 /// The first copy of an entry in any log.
@@ -63,7 +64,7 @@ impl RaftChecks {
             first_leaders: LiteMap::new(),
             current_leaders: LiteMap::new(),
             first_copies: Arc::default(),
-            execution: Execution::default(),
+            execution: Execution::new("term"),
             edges: LiteMap::new(),
         }
     }
@@ -75,7 +76,7 @@ impl Checks for RaftChecks {
         if let Some(from) = truncate
             && is_leader
         {
-            let detail = format!("{node} removed its own entries starting at index {from} while leading {term}");
+            let detail = format!("{node} removed its own entries starting at index {from} while leading term {}", term.0);
             self.report(at, Some(node), (LEADER_APPEND_ONLY, detail));
         }
         for entry in append {
@@ -109,9 +110,9 @@ impl Checks for RaftChecks {
             }
             Some(first) => {
                 let detail = if *first == node {
-                    format!("{node} was elected a second time in {term}")
+                    format!("{node} was elected a second time in term {}", term.0)
                 } else {
-                    format!("{first} and {node} were both elected in {term}")
+                    format!("{first} and {node} were both elected in term {}", term.0)
                 };
                 self.report(at, Some(node), (ELECTION_SAFETY, detail));
             }
@@ -129,8 +130,8 @@ impl Checks for RaftChecks {
             return;
         }
 
-        let local_term = local_term.map_or_else(|| "no entry".to_owned(), |term| term.to_string());
-        let detail = match committed_term {
+        let local_term = local_term.map_or_else(|| "no entry".to_owned(), format_term);
+        let detail = match committed_term.map(format_term) {
             Some(term) => {
                 format!(
                     "{node} considers index {commit} committed with {local_term}, but the committed entry has {term}"
@@ -229,8 +230,8 @@ impl RaftChecks {
         let index = entry.index;
         if first.previous_term != previous_term {
             let detail = format!(
-                "index {index} ({}) follows {previous_term} in {node}'s log, but {} in {}'s",
-                entry.term, first.previous_term, first.first_holder
+                "index {index} (term {}) follows term {} in {node}'s log, but term {} in {}'s",
+                entry.term.0, previous_term.0, first.previous_term.0, first.first_holder
             );
             return Some((LOG_MATCHING, detail));
         }
@@ -239,7 +240,7 @@ impl RaftChecks {
         if Arc::ptr_eq(&first.entry, entry) || first.entry == *entry || is_elided_copy() {
             return None;
         }
-        let (description, first_description) = describe_both(entry, &first.entry);
+        let (description, first_description) = describe_both(entry, &first.entry, self.execution.term_noun);
         let detail = format!(
             "index {index} is {description} in {node}'s log, but {first_description} in {}'s",
             first.first_holder
@@ -275,9 +276,10 @@ impl RaftChecks {
         let missing = earlier.find(|decided| log.term_at(decided.entry.index) != Some(decided.entry.term))?;
         let index = missing.entry.index;
         let detail = format!(
-            "{node} leads {term} without {}, which was committed at index {index} in {}",
+            "{node} leads term {} without {}, which was committed at index {index} in term {}",
+            term.0,
             describe_content(&missing.entry),
-            missing.in_term
+            missing.in_term.0
         );
         Some((LEADER_COMPLETENESS, detail))
     }

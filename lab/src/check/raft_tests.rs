@@ -113,7 +113,7 @@ fn two_leaders_in_term_violate_election_safety() {
     Fixture::new()
         .become_leader(NodeId(1), Term(2), &[1])
         .become_leader(NodeId(3), Term(2), &[1])
-        .assert_violates(ELECTION_SAFETY, "n1 and n3 were both elected in t2");
+        .assert_violates(ELECTION_SAFETY, "n1 and n3 were both elected in term 2");
 }
 
 #[test]
@@ -144,14 +144,14 @@ fn only_leader_truncation_violates_append_only() {
     let members = members();
     let leader_step = AfterStep { is_leader: true, ..follower_step(NodeId(1), Term(2), &log, &members) };
     fixture.0.on_log_changed(&leader_step, Some(LogIndex(2)), &[]);
-    fixture.assert_violates(LEADER_APPEND_ONLY, "n1 removed its own entries starting at index 2 while leading t2");
+    fixture.assert_violates(LEADER_APPEND_ONLY, "n1 removed its own entries starting at index 2 while leading term 2");
 }
 
 #[test]
 fn different_predecessors_violate_log_matching() {
     let mut fixture = Fixture::new();
     fixture.append(NodeId(1), Term(3), LogIndex(1), &[1, 3]).append(NodeId(2), Term(3), LogIndex(1), &[2, 3]);
-    fixture.assert_violates(LOG_MATCHING, "index 2 (t3) follows t2 in n2's log, but t1 in n1's");
+    fixture.assert_violates(LOG_MATCHING, "index 2 (term 3) follows term 2 in n2's log, but term 1 in n1's");
 }
 
 #[test]
@@ -161,7 +161,7 @@ fn different_contents_violate_log_matching() {
     let conflicting_entry = Arc::new(Entry { client: ClientId(9), ..(*entry(1, 1)).clone() });
     let log = Log::new(std::slice::from_ref(&conflicting_entry));
     fixture.0.on_log_changed(&follower_step(NodeId(2), Term(1), &log, &members()), None, &[conflicting_entry]);
-    fixture.assert_violates(LOG_MATCHING, "c9 #1 (t1) in n2's log, but c1 #1 (t1) in n1's");
+    fixture.assert_violates(LOG_MATCHING, "c9 #1 (term 1) in n2's log, but c1 #1 (term 1) in n1's");
 }
 
 #[test]
@@ -180,7 +180,7 @@ fn missing_committed_entry_violates_leader_completeness() {
         .append_and_sync(NodeId(1), Term(1), LogIndex(1), &[1])
         .append_and_sync(NodeId(2), Term(1), LogIndex(1), &[1])
         .become_leader(NodeId(3), Term(2), &[]);
-    fixture.assert_violates(LEADER_COMPLETENESS, "n3 leads t2 without c1 #1, which was committed at index 1 in t1");
+    fixture.assert_violates(LEADER_COMPLETENESS, "n3 leads term 2 without c1 #1, which was committed at index 1 in term 1");
 }
 
 #[test]
@@ -199,7 +199,7 @@ fn conflicting_applies_violate_state_machine_safety() {
     let mut fixture = Fixture::new();
     fixture.0.on_applied(NOW, NodeId(1), &entry(1, 1));
     fixture.0.on_applied(NOW, NodeId(2), &entry(1, 2));
-    fixture.assert_violates(STATE_MACHINE_SAFETY, "n2 applied c1 #1 (t2) at index 1, but n1 applied c1 #1 (t1)");
+    fixture.assert_violates(STATE_MACHINE_SAFETY, "n2 applied c1 #1 (term 2) at index 1, but n1 applied c1 #1 (term 1)");
 }
 
 #[test]
@@ -234,10 +234,10 @@ fn commit_index_must_agree_with_oracle() {
         .assert_no_violation();
     fixture
         .commit(NodeId(1), LogIndex(2), &[1, 1])
-        .assert_violates(COMMIT_IS_DECIDED, "n1 considers index 2 (t1) committed");
+        .assert_violates(COMMIT_IS_DECIDED, "n1 considers index 2 (term 1) committed");
     fixture
         .commit(NodeId(3), LogIndex(1), &[2])
-        .assert_violates(COMMIT_IS_DECIDED, "n3 considers index 1 committed with t2, but the committed entry has t1");
+        .assert_violates(COMMIT_IS_DECIDED, "n3 considers index 1 committed with term 2, but the committed entry has term 1");
 }
 
 #[test]
@@ -249,7 +249,7 @@ fn removing_committed_entry_violates_durability() {
         .assert_no_violation();
     fixture
         .sync(NodeId(2), Term(1), LogIndex(2), &[1])
-        .assert_violates(DURABILITY, "index 2 (t1) was committed in t1 and durable on this node");
+        .assert_violates(DURABILITY, "was committed at index 2 in term 1, but n");
 }
 
 #[test]

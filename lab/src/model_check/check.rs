@@ -38,7 +38,7 @@ fn log_position(index: LogIndex) -> usize {
 
 fn describe_entry(entry: EntrySummary) -> String {
     let EntrySummary { term, command } = entry;
-    if command == 0 { format!("the no-op of t{term}") } else { format!("command {command} of t{term}") }
+    if command == 0 { format!("the no-op of term {term}") } else { format!("command {command} of term {term}") }
 }
 
 impl History {
@@ -56,7 +56,7 @@ impl History {
         if let Some(from) = outcome.truncated_from {
             return Some((
                 LEADER_APPEND_ONLY,
-                format!("{node} removes its own entries starting at index {from} while leading t{term}"),
+                format!("{node} removes its own entries starting at index {from} while leading term {term}"),
             ));
         }
         if let Some(term) = outcome.elected_term
@@ -76,7 +76,7 @@ impl History {
     fn record_election(&mut self, node: NodeId, term: u8, log: &[EntrySummary]) -> Option<Finding> {
         let term_bit: u8 = 1 << term;
         if self.terms_with_leader & term_bit != 0 {
-            return Some((ELECTION_SAFETY, format!("{node} is elected in t{term}, which already had a leader")));
+            return Some((ELECTION_SAFETY, format!("{node} is elected in term {term}, which already had a leader")));
         }
         self.terms_with_leader |= term_bit;
 
@@ -88,7 +88,7 @@ impl History {
                 None => "nothing".to_owned(),
             };
             let detail = format!(
-                "{node} leads t{term} with {leader_entry} at index {}, but {} was committed there in t{}",
+                "{node} leads term {term} with {leader_entry} at index {}, but {} was committed there in term {}",
                 position + 1,
                 describe_entry(committed.entry),
                 committed.in_term
@@ -103,7 +103,7 @@ impl History {
             Some(committed) if committed.entry == entry => None,
             Some(committed) => {
                 let detail = format!(
-                    "{node} commits or applies {} at index {index}, but {} was committed there in t{}",
+                    "{node} commits or applies {} at index {index}, but {} was committed there in term {}",
                     describe_entry(entry),
                     describe_entry(committed.entry),
                     committed.in_term
@@ -126,7 +126,7 @@ pub(super) fn find_log_mismatch(
     let last_shared = first_log.iter().zip(second_log).rposition(|(a, b)| a.term == b.term)?;
     let mismatch = first_log.iter().zip(second_log).take(last_shared + 1).position(|(a, b)| a != b)?;
     let detail = format!(
-        "the logs of {first_node} and {second_node} share an entry of t{} at index {}, but hold {} and {} at index {}",
+        "the logs of {first_node} and {second_node} share an entry of term {} at index {}, but hold {} and {} at index {}",
         first_log[last_shared].term,
         last_shared + 1,
         describe_entry(first_log[mismatch]),

@@ -232,7 +232,7 @@ fn counterexample_describes_steps_as_text() {
     let mut search = Search::new(bounds).expect("valid bounds");
     run_to_end(&mut search);
     let counterexample = search.counterexample().expect("two leaders");
-    assert_eq!(counterexample.detail, "n2 is elected in t1, which already had a leader");
+    assert_eq!(counterexample.detail, "n2 is elected in term 1, which already had a leader");
     assert!(
         counterexample.steps[0].starts_with("n1: its timer fires; leader in t1; votes for n1; log [t1]"),
         "{counterexample:#?}"

@@ -83,6 +83,10 @@ pub(crate) struct Description {
     pub(crate) node: NodeId,
     /// Whether to format text. Scans over many records need only the facts and skip formatting.
     pub(crate) wants_text: bool,
+    /// Whether the event follows from a timer that was fired manually, so that its durations have not passed.
+    pub(crate) is_manual_timeout: bool,
+    /// The count in both halves of a joint configuration, if the event's step has made one.
+    pub(crate) joint_count: Option<String>,
     values: Vec<(&'static str, String)>,
     sentence: &'static str,
     pub(crate) line: Option<(Importance, &'static str)>,

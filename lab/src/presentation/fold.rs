@@ -18,7 +18,7 @@ use quorumscope_core::types::{ClientId, LogIndex, NodeId, RecordId, RequestNumbe
 use crate::sim::{MAX_VIOLATIONS, TRUE_RATE_PPM, choose_copy, record_reply, record_request};
 use crate::view::{
     ClientView, ClockView, Content, ConvictedView, Liveness, MessageView, NodeView, OperationView, ReplyView, View,
-    Violation, WaitingMessage,
+    Violation, WaitingMessage, last_committed_on_disk,
 };
 
 /// The maximum number of nodes, clients or messages in a view. No valid stream exceeds it.
@@ -375,6 +375,7 @@ impl NodeView {
         self.writing_since = None;
 
         // Only the contents of the disk survive.
+        self.commit_at_crash = last_committed_on_disk(&self.stored, self.known_commit(), &|index| self.term_at(index));
         self.log.clone_from(&self.stored);
         self.base = self.stored_base;
         self.snapshot.clone_from(&self.stored_snapshot);
@@ -387,6 +388,9 @@ impl NodeView {
     }
 
     fn resynchronize(&mut self, state: &NodeState) {
+        if !state.up {
+            self.commit_at_crash = last_committed_on_disk(&state.log, self.known_commit(), &|index| self.term_at(index));
+        }
         self.incarnation = state.incarnation;
         self.new_disk = state.new_disk;
         self.liveness = if state.up { Liveness::Up } else { Liveness::Crashed };

@@ -1,6 +1,7 @@
 //! Presents records to the user: views, timelines, descriptions, explanations, charts and the debugger's steps.
 
 pub mod chart;
+mod circumstances;
 pub(crate) mod describe;
 pub mod explanation;
 mod fold;

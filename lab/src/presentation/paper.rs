@@ -12,7 +12,7 @@ use crate::protocols::{ProtocolName, pbft, raft};
 use crate::scenario::ScenarioError;
 use crate::scenario::file::read_document;
 use crate::scenario::file::value::{Result, Value};
-use crate::text::substitute;
+use crate::text::{substitute, text};
 use crate::view::NodeView;
 
 /// Lists a node's variables under the paper's names, with their values.
@@ -72,6 +72,12 @@ pub struct PaperRule {
     pub nodes: String,
     passed_template: String,
     failed_template: String,
+    /// The values after a timer was fired manually; empty if they hold no duration.
+    manual_timeout_template: String,
+    /// The values in a joint configuration, with the placeholder `{count}`; empty if the rule counts nothing.
+    joint_template: String,
+    /// A sentence about a node that ignores the rule, with the placeholders `{node}` and `{sender}`. May be empty.
+    pub(super) waived_template: String,
     pub(super) highlights: Vec<Highlight>,
 }
 
@@ -146,11 +152,31 @@ impl PaperRule {
         }
     }
 
-    /// The values of `evaluation` in the paper's notation, such as `log[4].term = 2, prevLogTerm = 3`.
-    #[must_use]
-    pub fn format_values(&self, evaluation: &Evaluation) -> String {
-        let uses_failed_template = evaluation.outcome != RuleOutcome::Passed && !self.failed_template.is_empty();
-        let template = if uses_failed_template { &self.failed_template } else { &self.passed_template };
+    /// The values of `evaluation` in the paper's notation, such as `log[4].term = 2, prevLogTerm = 3`. `joint_count`
+    /// describes the count that follows the evaluation in a joint configuration.
+    pub(super) fn format_values(
+        &self,
+        evaluation: &Evaluation,
+        is_manual_timeout: bool,
+        joint_count: Option<String>,
+    ) -> String {
+        if let Some(count) = joint_count
+            && !self.joint_template.is_empty()
+        {
+            return text!(&self.fill(&self.joint_template, evaluation), count);
+        }
+        let template = if is_manual_timeout && !self.manual_timeout_template.is_empty() {
+            &self.manual_timeout_template
+        } else if evaluation.outcome != RuleOutcome::Passed && !self.failed_template.is_empty() {
+            &self.failed_template
+        } else {
+            &self.passed_template
+        };
+        self.fill(template, evaluation)
+    }
+
+    /// Fills the placeholders of `template` that name operands.
+    pub(super) fn fill(&self, template: &str, evaluation: &Evaluation) -> String {
         substitute(template, &|name| {
             let values: Vec<String> = self.operand(name, evaluation)?.iter().map(ToString::to_string).collect();
             Some(if values.is_empty() { "none".into() } else { values.join(", ") })
@@ -190,7 +216,7 @@ fn read_handler(table: Value<'_>) -> Result<Handler> {
 }
 
 fn read_rule(table: Value<'_>) -> Result<PaperRule> {
-    const KEYS: [&str; 12] = [
+    const KEYS: [&str; 15] = [
         "name",
         "number",
         "kind",
@@ -200,6 +226,9 @@ fn read_rule(table: Value<'_>) -> Result<PaperRule> {
         "nodes",
         "passed",
         "failed",
+        "manual_timeout",
+        "joint",
+        "waived",
         "why",
         "switch",
         "highlight",
@@ -233,6 +262,9 @@ fn read_rule(table: Value<'_>) -> Result<PaperRule> {
         nodes: optional_text(table, "nodes")?,
         passed_template: required_text(table, "passed")?,
         failed_template: optional_text(table, "failed")?,
+        manual_timeout_template: optional_text(table, "manual_timeout")?,
+        joint_template: optional_text(table, "joint")?,
+        waived_template: optional_text(table, "waived")?,
         highlights,
     })
 }
@@ -265,9 +297,19 @@ mod tests {
                 assert!(rule.switch.is_none_or(|switch| protocol.has_rule(switch)), "{name}");
 
                 let is_operand = |word: &str| rule.operands.iter().any(|operand| operand == word);
-                for part in rule.passed_template.split('{').skip(1).chain(rule.failed_template.split('{').skip(1)) {
-                    let placeholder = part.split('}').next().unwrap();
-                    assert!(is_operand(placeholder) || placeholder == rule.nodes, "{name}: {placeholder}");
+                let templates: [(&str, &[&str]); 5] = [
+                    (&rule.passed_template, &[]),
+                    (&rule.failed_template, &[]),
+                    (&rule.manual_timeout_template, &[]),
+                    (&rule.joint_template, &["count"]),
+                    (&rule.waived_template, &["node", "sender"]),
+                ];
+                for (template, own_placeholders) in templates {
+                    for part in template.split('{').skip(1) {
+                        let placeholder = part.split('}').next().unwrap();
+                        let is_known = placeholder == rule.nodes || own_placeholders.contains(&placeholder);
+                        assert!(is_operand(placeholder) || is_known, "{name}: {placeholder}");
+                    }
                 }
                 for Highlight { log, index, through, votes, sequence, .. } in &rule.highlights {
                     assert!(log.is_empty() == index.is_empty() && log.is_empty() != votes.is_empty(), "{name}");

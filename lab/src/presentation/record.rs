@@ -12,6 +12,7 @@ use quorumscope_core::storage::Write;
 use quorumscope_core::types::{LogIndex, NodeId, RecordId, WriteId};
 use quorumscope_core::wire::RELAY;
 
+use super::circumstances::{describe_joint_count, is_manual_timeout};
 use super::describe::{self, Description, Rationale, bind};
 use super::explanation::{Lookup, MAX_CHAIN_LINKS};
 use super::present::Presentation;
@@ -27,6 +28,7 @@ pub(crate) const EARLY_ACK: Rationale = Rationale(
 );
 const RETRY: &str =
     "A retry keeps its request number, which the client's [[session]] remembers, so it is applied only once.";
+const MATCHING_REPLIES: &str = "Of f+1 matching replies, at least one is from an honest replica.";
 const UNSYNCED_WRITES: &str =
     "A [[crash]] loses every write that is not on disk, and every message that waits for such a write.";
 const UNRELIABLE_NETWORK: &str =
@@ -45,6 +47,10 @@ pub(super) fn describe(
     let (persistence, persistence_rules) = protocol.persistence;
     match &record.body {
         Body::Event(event) => {
+            if wants_text && let Some(step) = record.cause.and_then(lookup) {
+                out.is_manual_timeout = is_manual_timeout(step, lookup);
+                out.joint_count = step.evaluations.iter().find_map(describe_joint_count);
+            }
             describe::describe(event, out);
             out
         }
@@ -76,6 +82,9 @@ pub(super) fn describe(
                 out.set_sentence("A message reached {node}; its send record is missing from this trace.")
             }
         }
+        Body::DeadlineReached if is_manual_timeout(record, lookup) => {
+            out.set_sentence("{node}'s timer was fired manually.")
+        }
         Body::DeadlineReached => out.set_sentence("{node}'s timer expired."),
         Body::Written { write_id } => bind!(out, write_id = write_id.sequence)
             .set_sentence("{node}'s disk has stored all writes up to number {write_id}."),
@@ -101,7 +110,7 @@ pub(super) fn describe(
             let role = (protocol.role_label)(status.role);
             let term = status.term.within_instance();
             bind!(out, role, era = protocol.term_noun, term, commit = status.commit)
-                .set_sentence("{node} has the role {role} in {era} {term}. Its commit index is {commit}.")
+                .set_sentence("{node} is now {role} in {era} {term}, with commit index {commit}.")
         }
         Body::Halted { fault } => {
             bind!(out, fault).set_sentence("{node} halted: {fault}.").set_headline("{node} halted: {fault}")
@@ -192,8 +201,8 @@ pub(super) fn describe(
                     ),
                 false => out.set_sentence(
                     "{by} sent {client} a signed reply: request {number} {result}. {equal} replies match, and {needed} \
-                     are enough: at least one of them is honest.",
-                ),
+                     are enough.",
+                ).set_rationale(Rationale(MATCHING_REPLIES, sections.clients)),
             }
         }
         Body::Crashed { .. } if is_lost_contact(record) => {

@@ -106,6 +106,8 @@ pub(super) fn with_rules(rules: Switches, mut machine: Sessions<AnyMachine>) -> 
 pub(crate) trait Replica: Instance + Attackable {
     /// The protocol's name in records.
     const NAME: &str;
+    /// The protocol's word for a term, in the checkers' messages.
+    const TERM_NOUN: &str = "view";
     /// Which replicas a client sends its requests to.
     const ROUTING: Routing;
 
@@ -137,7 +139,7 @@ impl<P: Replica> SimProtocol for Epochs<P> {
     }
 
     fn checks(_config: &Self::Config) -> Box<dyn Checks> {
-        Box::<ByzantineChecks>::default()
+        Box::new(ByzantineChecks::new(P::TERM_NOUN))
     }
 
     fn rules(config: &Self::Config) -> Switches {

@@ -122,6 +122,7 @@ fn node_view<P: SimProtocol>(node: &SimNode<P>) -> NodeView {
         new_disk: disk.image.format.is_none(),
         clock: ClockView { at: node.clock.at, mono: node.clock.mono, rate_ppm: node.clock.rate_ppm },
         status: node.protocol().map(|protocol| protocol.node_status()).unwrap_or_default(),
+        commit_at_crash: node.commit_at_crash,
         durable,
         base,
         log,

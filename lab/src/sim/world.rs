@@ -76,6 +76,8 @@ pub(crate) struct SimNode<P: SimProtocol> {
     pub(crate) id: NodeId,
     pub(crate) liveness: Liveness,
     pub(crate) incarnation: Incarnation,
+    /// The highest index on disk that the node knew to be committed at its last crash. Only views read it.
+    pub(crate) commit_at_crash: LogIndex,
     pub(crate) clock: Clock,
     /// The net offset from wall clock jumps, in microseconds.
     pub(crate) wall_offset_us: i64,
@@ -247,6 +249,7 @@ where
             is_backlogged: false,
             conviction_count: 0,
             commit: LogIndex::ZERO,
+            commit_at_crash: LogIndex::ZERO,
             role: Role::Follower,
             term: Term(0),
             recorded_status: StatusTracker::default(),

@@ -43,6 +43,7 @@ impl App {
             step: state.step.clone(),
             tab: state.tab,
             row: state.row,
+            reason: model.player().selected_rule_reason(),
             moment: model.player().step_moment(),
             is_same_node: state.is_same_node,
             is_rule_on,

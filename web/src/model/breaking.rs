@@ -15,7 +15,7 @@ use crate::scene::motion::Micros;
 use crate::source::Request;
 use crate::source::captions::Caption;
 use crate::source::targeted_search::{
-    Counterexample, SearchProgress, SearchReply, SearchRequest, WITH_SHORT_WITNESS, witness_url,
+    Counterexample, SearchProgress, SearchReply, SearchRequest, witness_url,
 };
 
 /// The search stops trying new seeds after this many milliseconds.
@@ -29,7 +29,7 @@ const SHRINKING_TIMEOUT_MS: i32 = 5_000;
 pub enum SearchAction {
     /// Switch a rule on or off.
     Switch(Rule, bool),
-    /// Show a counterexample: the short witness if the disabled rule has one, or else the result of a search.
+    /// Show a counterexample: the witness if a single rule is off and has one, or else the result of a search.
     Find,
     /// Search random runs for a counterexample.
     Search,
@@ -181,7 +181,7 @@ impl Laboratory {
             SearchAction::Switch(rule, is_on) => return self.player.switch_rule(rule, is_on),
             SearchAction::Find => {
                 if let [rule] = *self.player.run().scenario.disabled_rules()
-                    && WITH_SHORT_WITNESS.contains(&rule)
+                    && witness_url(rule).is_some()
                 {
                     return self.on_search_action(SearchAction::Witness(rule));
                 }
@@ -339,7 +339,7 @@ impl Laboratory {
         let scenario = run.scenario.text().into();
         let property = property.clone();
         let mut counterexample = Counterexample { scenario, property, detail, node, at, captions: Vec::new() };
-        counterexample.captions.push(Caption::of_violation(&counterexample, parsed.protocol));
+        counterexample.captions.push(Caption::of_violation(&counterexample));
         Some(PinnedViolation {
             scenario: run.scenario.clone(),
             counterexample,

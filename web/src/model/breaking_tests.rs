@@ -14,6 +14,7 @@ use crate::model::pair::{CompareWith, PairAction};
 use crate::model::tests::Page;
 use crate::model::{Action, Origin};
 use crate::source::captions::{CaptionKind, MAX_CAPTIONS};
+use crate::source::targeted_search::MAIN_SAFETY_RULES;
 use crate::source::{Capabilities, Response};
 use crate::{sweep, words};
 
@@ -119,7 +120,7 @@ fn assert_plays_pinned_violation(page: &mut Page, rule: Rule) -> PinnedViolation
 /// and three client requests, and ends with two different values at one index.
 #[test]
 fn main_rules_show_small_counterexamples() {
-    for rule in WITH_SHORT_WITNESS {
+    for rule in MAIN_SAFETY_RULES {
         let name = rule.name();
         assert_eq!(rule.kind(), RuleKind::Safety, "{name}");
         let mut page = open_with_rule_off(rule);
@@ -150,6 +151,36 @@ fn main_rules_show_small_counterexamples() {
         let requests: usize = view.clients.values().map(|client| client.operations.len()).sum();
         assert!(view.nodes.len() <= 5, "{name}: {} nodes, {requests} requests", view.nodes.len());
         assert!(requests <= 3, "{name}: {} nodes, {requests} requests", view.nodes.len());
+    }
+}
+
+/// The rules of the Raft and PBFT papers that have a witness.
+fn rules_of_papers() -> Vec<Rule> {
+    let is_in_paper = |rule: &Rule| {
+        let (_, citation) = words::rules::description(*rule);
+        citation.starts_with("Raft ") || citation.starts_with("PBFT ")
+    };
+    ProtocolName::switchable_rules().filter(|rule| is_in_paper(rule) && witness_url(*rule).is_some()).collect()
+}
+
+/// Each counterexample is a small hand-written run, whose captions name the step that the rule would have stopped.
+#[test]
+fn rules_of_papers_show_minimal_runs() {
+    let rules = rules_of_papers();
+    for index in sweep(0..rules.len() as u64) {
+        let rule = rules[index as usize];
+        let name = rule.name();
+        let mut page = open_with_rule_off(rule);
+        run_search(&mut page, SearchAction::Find, FAST_TIMERS);
+        let pin = page.model.laboratory.pin().expect(name);
+        assert_eq!(pin.origin, PinOrigin::Witness { runs: 0 }, "{name}");
+        assert!(page.model.run().cursor.view.nodes.len() <= 5, "{name}");
+
+        let captions = &pin.counterexample.captions;
+        assert!(captions.iter().any(|caption| caption.kind == CaptionKind::Rule), "{name}: {captions:?}");
+        for distraction in ["open a session", "“open c", "pre-vote", "this node", "With the rule on"] {
+            assert!(captions.iter().all(|caption| !caption.text.contains(distraction)), "{name}: {captions:?}");
+        }
     }
 }
 
@@ -220,7 +251,7 @@ fn search_reports_progress_and_pauses_at_last_caption() {
     let pin = page.model.laboratory.pin().expect("a run").clone();
     let PinOrigin::Search { original_steps, .. } = pin.origin else { panic!("{pin:?}") };
     assert!(pin.scenario.steps().len() < original_steps, "{pin:?}");
-    let detail = words::rules::violation_detail(&pin.counterexample, ProtocolName::Raft);
+    let detail = words::rules::violation_detail(&pin.counterexample);
     assert!(detail.contains(" leads term "), "{detail}");
     assert!(detail.contains(" in term "), "{detail}");
     assert!(pin.counterexample.captions.iter().any(|caption| caption.text.contains(", although ")), "{pin:?}");
@@ -293,7 +324,7 @@ fn search_stops_on_cancel_or_rule_change() {
         Action::Search(SearchAction::Switch(Rule::VoteLease, true)),
     ] {
         let mut page = open_with_rule_off(Rule::VoteLease);
-        page.model.update(Action::Search(SearchAction::Find));
+        page.model.update(Action::Search(SearchAction::Search));
         let slice_reply = Action::Response(Response::Searched(
             1,
             SearchReply { runs: 3, original_steps: 0, progress: SearchProgress::Trying },
@@ -425,7 +456,7 @@ fn shared_counterexample_pins_unrecorded_violation() {
         let counterexample = &page.model.laboratory.pin().expect(name).counterexample;
         assert_eq!(counterexample.property.as_str(), violated_property);
         assert_eq!(counterexample.at, at);
-        assert_eq!(words::rules::violation_detail(counterexample, ProtocolName::Raft), "");
+        assert_eq!(words::rules::violation_detail(counterexample), "");
         assert!(!page.model.player().playback.playing, "{name}");
         assert_eq!(page.model.run().cursor.time, Micros::from(at), "{name}");
     }

@@ -8,7 +8,8 @@ use quorumscope_lab::presentation::view_model;
 use quorumscope_lab::protocols::Feature;
 use quorumscope_lab::view::{Liveness, NodeView, View};
 
-pub use super::event_list::EventList;
+pub use super::cursor::to_record_time;
+use super::event_list::EventList;
 use super::pair::Side;
 use super::selection::{Selection, Sheet};
 use super::{Effect, Player};
@@ -118,6 +119,8 @@ impl Player {
         };
         let run = self.runs.inspected_mut();
         list.index_next_chunk(&run.cursor.timeline, filter, *has_messages, run.is_live());
+        let is_partial_search = !filter.is_empty() && !run.is_live() && !run.is_finished;
+        list.view.searched_until = is_partial_search.then(|| to_record_time(run.cursor.known_until));
         list.update_rows(&run.cursor.timeline, run.cursor.position, selected);
     }
 }

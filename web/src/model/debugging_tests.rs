@@ -4,14 +4,16 @@ use quorumscope_core::record::Command;
 use quorumscope_core::types::{NodeId, Time};
 use quorumscope_lab::scenario::{Scenario, completions};
 
-use super::Action;
+use super::{Action, Effect};
 use super::debugger::DebugAction;
 use super::event_list::{ListView, RENDERED_ROWS};
 use super::selection::{Sheet, Views};
 use super::tests::Page;
 use super::zoom::{Gesture, ZoomAction};
+use crate::document::Document;
 use crate::scenarios;
 use crate::scene::motion::Micros;
+use crate::source::Request;
 
 fn open_scenario(toml: &str) -> Page {
     let mut page = Page::with_first_scenario();
@@ -195,4 +197,27 @@ fn unrelated_key_gets_one_suggestion() {
     let error = Scenario::from_toml("protocol = 'raft'\nnodes = 3\n[[step]]\ncrash_the_node = 1").expect_err("unknown");
     assert!(error.message.contains("the nearest is \"crash\""), "{error}");
     assert!(!error.message.contains("partition"), "{error}");
+}
+
+#[test]
+fn search_and_end_cover_the_scenario_script() {
+    let mut page = Page::empty();
+    page.navigate("#scenario=pbft-silent-primary");
+    let list = apply_to_list(&mut page, DebugAction::Filter("became primary".into()));
+    let view_change = list.rows.first().expect("the view change is listed").at;
+    assert_eq!(list.searched_until, Some(Time(6_000_000)));
+    assert!(page.model.player().timeline_window().1 > Micros::from(view_change));
+
+    page.dispatch(Action::ToEnd);
+    assert_eq!(page.model.run().cursor.view.leader(), Some(NodeId(2)));
+}
+
+#[test]
+fn built_in_scenarios_open_with_all_their_steps() {
+    for built_in in scenarios::all() {
+        let scenario = Document::from(built_in.toml);
+        let effects = Page::empty().model.update(Action::Open { scenario: scenario.prolonged(), at: None });
+        let [Effect::Send(Request::Open { until, .. })] = &effects[..] else { panic!("{}: {effects:?}", built_in.id) };
+        assert!(scenario.steps().iter().all(|step| step.at < *until), "{}", built_in.id);
+    }
 }

@@ -9,7 +9,7 @@ use quorumscope_core::types::NodeId;
 
 use super::cursor::CursorLocation;
 use super::menu::MenuPage;
-use super::playing::{OPENING_LEAD_MS, SIMULATE_AHEAD, SeekTarget};
+use super::playing::{MAX_SIMULATED_SCRIPT, OPENING_LEAD_MS, SETTLING_TIME, SIMULATE_AHEAD, SeekTarget};
 use super::selection::{Selection, Tool};
 use super::stepper::Stepper;
 use super::{Effect, Origin, Player};
@@ -245,16 +245,18 @@ impl Player {
         if !self.run().scenario.is_empty() && scenario != self.run().scenario {
             self.history.push(self.undo_state());
         }
-        self.begin_run(scenario, location)
+        // The timeline, the event search and the End key cover only what has been simulated.
+        let script_end = Micros::from(scenario.script_end(SETTLING_TIME)).min(MAX_SIMULATED_SCRIPT);
+        self.begin_run(scenario, location, script_end.max(SIMULATE_AHEAD))
     }
 
-    /// Like [`Self::open`], but forgets the previous run and its edits.
+    /// Like [`Self::open`], but forgets the previous run and its edits, and simulates only the beginning.
     pub(super) fn start(&mut self, scenario: Document, location: Option<CursorLocation>) -> Vec<Effect> {
         self.history = UndoHistory::default();
-        self.begin_run(scenario, location)
+        self.begin_run(scenario, location, SIMULATE_AHEAD)
     }
 
-    fn begin_run(&mut self, scenario: Document, location: Option<CursorLocation>) -> Vec<Effect> {
+    fn begin_run(&mut self, scenario: Document, location: Option<CursorLocation>, until: Micros) -> Vec<Effect> {
         self.reset_controls_for(&scenario);
         let name = scenario.name().to_owned();
         self.playback.key_moment = if location.is_some() { None } else { self.key_moment(&name) };
@@ -263,7 +265,7 @@ impl Player {
         let seek_target = location.map_or(SeekTarget::FirstDeadline, SeekTarget::Location);
         let time = location.unwrap_or_default().time;
         self.playback.opening = Some((name, time));
-        self.load(scenario, time.max(SIMULATE_AHEAD), seek_target)
+        self.load(scenario, time.max(until), seek_target)
     }
 
     /// The time at which the built-in scenario with this name opens, if it specifies one.

@@ -64,6 +64,8 @@ pub struct ListView {
     pub unindexed: u64,
     /// Whether older events are missing.
     pub is_truncated: bool,
+    /// The time at which a search stops, if the run goes on but has not been simulated further.
+    pub searched_until: Option<Time>,
 }
 
 /// One row of the event list.

@@ -315,7 +315,7 @@ fn records_around_commit(timeline: &Timeline, index: LogIndex) -> impl Iterator<
 fn is_committed(view: &View, node: NodeId, index: LogIndex) -> bool {
     let Some(node) = view.nodes.get(&node) else { return false };
     let has_decided_entry = view.decided.get(&index).is_some_and(|term| node.term_at(index) == Some(*term));
-    has_decided_entry || (node.status.commit >= index && node.last_index() >= index)
+    has_decided_entry || (node.known_commit() >= index && node.last_index() >= index)
 }
 
 /// Whether a record is the crash that the user requested at a time. A live cluster reacts with a delay.

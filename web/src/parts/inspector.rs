@@ -9,6 +9,7 @@ use quorumscope_core::machine::range_of;
 use quorumscope_core::record::Progress;
 use quorumscope_core::types::{LogIndex, NodeId, RecordId, Time};
 use quorumscope_lab::adversary::Attack;
+use quorumscope_lab::presentation::explanation::premises::qualify;
 use quorumscope_lab::presentation::members::ChangeMechanism;
 use quorumscope_lab::presentation::view_model;
 use quorumscope_lab::protocols::Feature;
@@ -104,11 +105,12 @@ pub fn latest_steps(props: &Props) -> Html {
 fn explanations(props: &Props) -> Html {
     let section = |explained: &Explained| {
         let answer = &explained.answer;
+        let principle = qualify(answer.principle, &answer.rules, &props.view, props.switches.scenario.disabled_rules());
         html! {
             <section class="why" data-testid="why">
                 <h2>{ &explained.question }</h2>
                 <p>{ &answer.sentence }</p>
-                if !answer.principle.is_empty() { <p class="quiet">{ with_tooltips(answer.principle) }</p> }
+                if !principle.is_empty() { <p class="quiet">{ with_tooltips(&principle) }</p> }
                 <p class="cite">{ answer.paper }if let Some(at) = explained.at { <time>{ words::inspector::event_time(at) }</time> }</p>
                 <div>{ props.switches.render_named(&answer.rules) }</div>
             </section>
@@ -324,7 +326,7 @@ fn entry_details(node: NodeId, index: LogIndex, props: &Props) -> Html {
                 { definition_row(&words::inspector::era_label(props.view.term_noun()), html! { <b class="hued" data-hue={hue_in(&props.view, entry.term).to_string()}>{ entry.term.within_instance().0 }</b> }) }
                 { definition_row(inspect::STORED_ON, nodes_with_entry(&|_| true)) }
                 { definition_row(inspect::DURABLE_ON, nodes_with_entry(&|peer_view| peer_view.durable >= index)) }
-                { definition_row(inspect::COMMITTED_ON, nodes_with_entry(&|peer_view| peer_view.status.commit >= index)) }
+                { definition_row(inspect::COMMITTED_ON, nodes_with_entry(&|peer_view| peer_view.known_commit() >= index)) }
             </dl>
         </>
     }

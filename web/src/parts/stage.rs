@@ -340,9 +340,9 @@ fn render_legend(
     details: Details,
     kinds: &[MessageKind],
 ) -> Html {
-    /// The most terms in the legend. Further terms are identified by their numbers alone.
-    const MAX_TERMS: usize = 4;
-    let terms = table::legend_terms(view, if details.terms { MAX_TERMS } else { 0 });
+    /// The most terms that are each labelled in full.
+    const MAX_FULL_LABELS: usize = 4;
+    let terms = if details.terms { table::legend_terms(view, MAX_FULL_LABELS) } else { Vec::new() };
     let symbol = |kind: &MessageKind| (message::sample(*kind, Point::default(), 1.0), wording::kind(view, *kind));
     let mut symbols: Vec<_> = kinds.iter().map(symbol).collect();
     if *is_ring && details.timers && view.nodes.values().any(|node| node.status.timer.is_some()) {
@@ -366,8 +366,8 @@ fn render_legend(
 
     html! {
         <ul class="legend" aria-label={words::LEGEND}>
-            { for terms.iter().map(|term| html! {
-                <li class="term" data-hue={ring::hue_in(view, *term).to_string()}><i class="swatch"></i>{ words::term_name(view, *term) }</li>
+            { for terms.iter().map(|(term, label)| html! {
+                <li class="term" data-hue={ring::hue_in(view, *term).to_string()}><i class="swatch"></i>{ label }</li>
             }) }
             { for symbols.into_iter().map(|(shape, label)| html! { <li>{ legend_icon(&[shape]) }{ label }</li> }) }
         </ul>

@@ -33,6 +33,8 @@ pub struct Props {
     pub tab: Tab,
     /// The index of the selected row.
     pub row: Option<usize>,
+    /// The purpose of the selected rule, with glossary markup.
+    pub reason: String,
     /// The cursor's position at the step.
     pub moment: Option<Moment>,
     /// Whether stepping stays with one node.
@@ -231,7 +233,7 @@ fn rule_row(index: usize, row: &RuleRow, props: &Props) -> Html {
 
 fn rule_detail(row: &RuleRow, props: &Props) -> Html {
     let rule = row.rule;
-    let mut children = vec![html! { <p>{ with_tooltips(&rule.why) }</p> }];
+    let mut children = vec![html! { <p>{ with_tooltips(&props.reason) }</p> }];
     if let Some(is_on) = props.is_rule_on {
         children.push(props.button("replay-rule", &words::replay_label(rule, is_on), StepAction::Replay));
     }

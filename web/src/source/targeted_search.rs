@@ -39,9 +39,9 @@ const WITHOUT_WITNESS: [Rule; 11] = [
     Rule::EpochLinkOfQuorum,
 ];
 
-/// The ten main safety rules. Their witnesses are written by hand for teaching, with at most five nodes and three
-/// client requests, and the page plays them in place of a search.
-pub const WITH_SHORT_WITNESS: [Rule; 10] = [
+/// The ten main safety rules. Their witnesses end with two different writes at one index.
+#[cfg(test)]
+pub const MAIN_SAFETY_RULES: [Rule; 10] = [
     Rule::MajorityQuorum,
     Rule::OneVotePerTerm,
     Rule::UpToDateCheck,

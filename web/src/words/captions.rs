@@ -195,6 +195,29 @@ pub fn commit_of_older_term(node: NodeId, term: Term, entry: &Entry) -> String {
     )
 }
 
+/// Raft: a follower removes an entry because of a request that does not conflict with it.
+#[must_use]
+pub fn truncation_without_conflict(node: NodeId, leader: NodeId, sent_at: Time, removed: &Entry) -> String {
+    format!(
+        "{node} gets a delayed AppendEntries, which {leader} sent at {}. It removes {}, although nothing conflicts.",
+        marks::format_micros(sent_at.0 as f64),
+        entry_value(removed)
+    )
+}
+
+/// A node executes the retry of a request that it has executed at `first_index`.
+#[must_use]
+pub fn second_execution(node: NodeId, first_index: LogIndex, retry: &Entry) -> String {
+    let value = value_with_client(retry);
+    format!("{node} executes the retry of {value} at index {}, although it ran at index {first_index}.", retry.index)
+}
+
+/// A node sends a message without waiting for its disk, and a crash loses the write.
+#[must_use]
+pub fn announced_write_lost(node: NodeId, message: &str) -> String {
+    format!("{node} has sent “{message}” without waiting for its disk. Now it crashes, and loses that write.")
+}
+
 /// Paxos: a proposer adopts the value of a ballot that is not the highest reported one.
 #[must_use]
 pub fn lower_ballot_adopted(node: NodeId, lower: &Vote, higher: &Vote) -> String {

@@ -57,7 +57,10 @@ pub fn message_summary(from: NodeId, to: NodeId, name: &str) -> String {
 /// The number of listed events, and which one is selected.
 #[must_use]
 pub fn event_count(list: &ListView, has_messages: bool) -> String {
-    let omitted = if list.is_truncated { "; older events are omitted" } else { "" };
+    let mut omitted = String::from(if list.is_truncated { "; older events are omitted" } else { "" });
+    if let Some(end) = list.searched_until {
+        omitted += &format!("; searched up to {}", super::inspector::format_time(end));
+    }
     match (list.selected, list.total) {
         _ if list.unindexed > 0 => "Searching…".into(),
         (_, 0) if has_messages => format!("Nothing found{omitted}"),

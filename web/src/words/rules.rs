@@ -1,13 +1,13 @@
 //! Text for the rule switches and the counterexample search.
 
 use quorumscope_core::rules::{Rule, RuleKind};
-use quorumscope_core::types::{ClientId, NodeId};
+use quorumscope_core::types::NodeId;
 use quorumscope_lab::check::property;
 use quorumscope_lab::scenario::ProtocolName;
 
-use super::{captions, join_names};
+use super::join_names;
 use crate::model::breaking::{Phase, PinOrigin, PinnedViolation, Search};
-use crate::source::targeted_search::{Counterexample, WITH_SHORT_WITNESS};
+use crate::source::targeted_search::Counterexample;
 
 mod catalogue;
 
@@ -180,47 +180,13 @@ pub fn violation_summary(counterexample: &Counterexample) -> String {
     template.replace('#', &node)
 }
 
-/// Returns the checker's message, with clients' names and with abbreviations such as "t2" expanded. Empty if
-/// [`violation_summary`] already includes it.
+/// Returns the checker's message as a sentence. Empty if there is none, or if [`violation_summary`] includes it.
 #[must_use]
-pub fn violation_detail(counterexample: &Counterexample, protocol: ProtocolName) -> String {
+pub fn violation_detail(counterexample: &Counterexample) -> String {
     if counterexample.property == property::BROKEN_INVARIANT || counterexample.detail.is_empty() {
         return String::new();
     }
-    // This message quotes client keys and values, which must not be expanded.
-    if counterexample.property == property::LINEARIZABILITY {
-        return format!("{}.", counterexample.detail);
-    }
-
-    let mut words = Vec::new();
-    let mut is_quoted = false;
-    for word in counterexample.detail.split(' ') {
-        if word.contains('“') {
-            is_quoted = true;
-        }
-        // A quoted command holds keys and values too.
-        words.push(if is_quoted { word.to_owned() } else { expand_abbreviation(word, protocol) });
-        if word.contains('”') {
-            is_quoted = false;
-        }
-    }
-    words.join(" ") + "."
-}
-
-/// Replaces the client in "c1's" by its name, and "t2" by "term 2" or the protocol's equivalent.
-fn expand_abbreviation(word: &str, protocol: ProtocolName) -> String {
-    if let Some(possessive) = word.strip_prefix('c')
-        && let Some(digits) = possessive.strip_suffix("'s")
-        && let Ok(number) = digits.parse()
-    {
-        return format!("{}'s", captions::client_name(ClientId(number)));
-    }
-    if let Some((prefix @ ("" | "("), number)) = word.split_once('t')
-        && number.starts_with(|letter: char| letter.is_ascii_digit())
-    {
-        return format!("{prefix}{} {number}", protocol.presentation().term_noun);
-    }
-    word.to_owned()
+    format!("{}.", counterexample.detail)
 }
 
 /// Describes the source of the pinned counterexample.
@@ -237,10 +203,9 @@ pub fn origin_description(pin: &PinnedViolation) -> String {
             format!("The search found a violation on attempt {runs}{shrunk}.")
         }
         PinOrigin::Expected => "This run's scenario expects this violation.".into(),
-        PinOrigin::Witness { runs: 0 } if pin.blamed.iter().any(|rule| WITH_SHORT_WITNESS.contains(rule)) => {
+        PinOrigin::Witness { runs: 0 } => {
             "This is the rule's witness: a hand-written scenario, simulated just now.".into()
         }
-        PinOrigin::Witness { runs: 0 } => "This is the rule's witness, a scenario from the tests.".into(),
         PinOrigin::Witness { runs } => {
             format!(
                 "The search found no violation in {}, so the page plays the rule's witness.",

@@ -34,7 +34,7 @@ pub fn commit_support<'a>(
 /// The voters whose commit index covers `index`.
 pub(crate) fn support_from_commit_indexes(view: &View, index: LogIndex) -> CommitSupport {
     let voters = view.members().voters;
-    let knows_commit = |node: &NodeId| view.nodes.get(node).is_some_and(|node| node.status.commit >= index);
+    let knows_commit = |node: &NodeId| view.nodes.get(node).is_some_and(|node| node.known_commit() >= index);
     let nodes: Vec<NodeId> = voters.iter().copied().filter(knows_commit).collect();
     let template = if nodes.is_empty() { "no node knows yet" } else { "known to {have} of {of}" };
     CommitSupport { text: text!(template, have = nodes.len(), of = voters.len()), nodes }
@@ -51,7 +51,7 @@ pub fn explain_commit<'a>(
     let holder = view.nodes.get(&node)?;
     let protocol = view.presentation();
     let out = &mut Description::with_text(node);
-    bind!(out, index, base = holder.base.index, last = holder.last_index(), commit = holder.status.commit);
+    bind!(out, index, base = holder.base.index, last = holder.last_index(), commit = holder.known_commit());
 
     if index <= holder.base.index && index > LogIndex::ZERO {
         out.set_sentence(
@@ -71,6 +71,8 @@ pub fn explain_commit<'a>(
     let template = if view.protocol_name().has_epochs() { "{index} ({era})" } else { "{index} of {era}" };
     bind!(out, entry = text!(template, index, era = term_label));
 
+    // A checker reports a premature commit, so a run without violations has none.
+    let is_premature = !view.violations.is_empty() && index <= holder.known_commit();
     match committed_term(view, index) {
         Some(committed) if committed == term => {
             (protocol.explain_committed)(
@@ -80,17 +82,24 @@ pub fn explain_commit<'a>(
                 term,
                 out.set_rationale(protocol.commit_rationale),
             );
-            if holder.status.commit < index {
+            if holder.known_commit() < index {
                 out.add_sentence("{node} has not learned it yet: its commit index is {commit}.");
             }
         }
         Some(other_term) => {
             bind!(out, era = protocol.term_noun, other = other_term.within_instance())
-                .set_sentence(
+                .set_sentence(if is_premature {
+                    "{node} treats entry {entry} as committed, but an entry of {era} {other} is committed at this \
+                     index."
+                } else {
                     "Entry {entry} of {node} can no longer be committed: an entry of {era} {other} is committed at \
-                     this index.",
-                )
+                     this index."
+                })
                 .set_rationale(protocol.conflict_rationale);
+        }
+        None if is_premature => {
+            out.set_sentence("{node} treats entry {entry} as committed, but a later leader can still replace it.")
+                .set_rationale(protocol.commit_rationale);
         }
         None => (protocol.explain_uncommitted)(view, index, term, out.set_rationale(protocol.commit_rationale)),
     }
@@ -102,11 +111,14 @@ pub fn explain_commit<'a>(
     Some(explanation)
 }
 
-/// The term of the entry committed at `index`, from the oracle or else from a node's commit index.
+/// The term of the entry committed at `index`, from the oracle or else from a node's commit index. After a
+/// violation only the oracle is trusted.
 fn committed_term(view: &View, index: LogIndex) -> Option<Term> {
-    let term_known_to_a_node =
-        || view.nodes.values().find(|node| node.status.commit >= index).and_then(|node| node.term_at(index));
-    view.decided.get(&index).copied().or_else(term_known_to_a_node)
+    let decided_term = view.decided.get(&index).copied();
+    if decided_term.is_some() || !view.violations.is_empty() {
+        return decided_term;
+    }
+    view.nodes.values().find(|node| node.known_commit() >= index)?.term_at(index)
 }
 
 #[cfg(test)]

@@ -7,6 +7,7 @@ use quorumscope_core::record::{Body, Endpoint, Record};
 use quorumscope_core::types::{NodeId, RecordId, Time, TimeDelta};
 
 use super::{CausalLink, Explanation, causal_chain, explain};
+use crate::presentation::circumstances::is_manual_timeout;
 use crate::presentation::describe::{Description, Succession};
 use crate::presentation::record::{describe, is_lost_contact, is_restatement};
 use crate::protocols::ProtocolName;
@@ -79,6 +80,8 @@ pub fn explain_leader_change<'a>(
     }
 
     let takeover = transition.takeover?;
+    let campaign_step = transition.campaign.and_then(|campaign| lookup(campaign.cause?));
+    transition.is_timer_forced = campaign_step.is_some_and(|step| is_manual_timeout(step, &lookup));
     let wants_text = true;
     let takeover_description = describe(takeover, protocol.presentation(), &lookup, wants_text);
     let Explanation { sentence, principle, rules, paper, .. } = takeover_description.to_explanation();
@@ -135,11 +138,6 @@ impl<'a> LeaderTransition<'a> {
                     self.fault_records.push(record);
                 }
             }
-            Body::ConditionChanged { .. } => {
-                let follows_timer =
-                    |campaign: &Record| campaign.cause.is_some_and(|cause| directly_follows(cause, record.id));
-                self.is_timer_forced |= node == Some(new_leader) && self.campaign.is_some_and(follows_timer);
-            }
             Body::Crashed { .. } if node == Some(old_leader) && is_lost_contact(record) => {
                 self.note_fate("{before} left the relay", record)
             }
@@ -187,6 +185,7 @@ impl<'a> LeaderTransition<'a> {
         let template = match (fate, silence) {
             _ if self.is_transfer => "{before} transferred leadership to {now}, which {campaigned} at once.",
             (None, _) if self.is_timer_forced => "{now}'s timer was fired manually, and it {campaigned}.",
+            (Some(_), _) if self.is_timer_forced => "{fate}; {now}'s timer was fired manually, and it {campaigned}.",
             (Some(_), Some(_)) => "{fate}; {now} heard nothing for {silence} and {campaigned}.",
             (Some(_), None) => "{fate}; {now}'s timer expired and it {campaigned}.",
             (None, Some(_)) => "{now} heard nothing from {before} for {silence} and {campaigned}.",
@@ -202,11 +201,6 @@ impl<'a> LeaderTransition<'a> {
             campaigned = protocol.presentation().campaign_phrase
         )
     }
-}
-
-/// Whether one record directly follows another. A timer that a step fires expires at once.
-fn directly_follows(id: RecordId, previous: RecordId) -> bool {
-    id.origin == previous.origin && id.sequence == previous.sequence + 1
 }
 
 #[cfg(test)]

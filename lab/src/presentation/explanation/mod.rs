@@ -15,6 +15,9 @@ pub mod committed;
 #[cfg(test)]
 mod instance_tests;
 pub mod leader;
+pub mod premises;
+#[cfg(test)]
+mod truth_tests;
 pub mod role;
 
 /// Records up to the cursor, newest first.
@@ -32,6 +35,7 @@ pub struct Explanation {
     /// The event as a sentence, with the values that determined it.
     pub sentence: String,
     /// The purpose of the underlying rule; empty if there is none. Glossary terms are marked with double brackets.
+    /// Show it through [`premises::qualify`], because a run may break the rule.
     pub principle: &'static str,
     /// The values that determined the outcome, as name-value pairs.
     pub values: Vec<(&'static str, String)>,

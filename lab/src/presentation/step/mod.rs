@@ -1,9 +1,10 @@
 //! One step of a node, as the protocol debugger shows it: the input, the paper's rules, and the effects.
 //!
 //! A step begins with a record that has evaluations. Every verdict comes from those, and nothing here evaluates a
-//! protocol again. `find` locates steps in a timeline, and `rules` lists their rules.
+//! protocol again. `find` locates steps in a timeline, `rules` lists their rules, and `reasons` explains those.
 
 pub mod find;
+pub mod reasons;
 mod rules;
 #[cfg(test)]
 mod tests;
@@ -11,6 +12,7 @@ mod tests;
 use quorumscope_core::record::{Body, Endpoint, Record};
 use quorumscope_core::types::{NodeId, RecordId, Time};
 
+use super::circumstances::is_manual_timeout;
 use super::explanation::explain;
 use super::timeline::Timeline;
 use super::view_model::{self, Glyph};
@@ -36,6 +38,10 @@ pub struct Step {
     pub node: NodeId,
     /// Whether the node is Byzantine, so that its messages need not follow from its rules.
     pub is_byzantine: bool,
+    /// Whether the input is a timer that was fired manually.
+    is_manual_timeout: bool,
+    /// The number of voters in the node's epoch, if the protocol is Byzantine and the view has that epoch's voters.
+    byzantine_voter_count: Option<u32>,
     /// The input.
     pub input: StepInput,
     /// The rules of each handler that ran.
@@ -109,6 +115,8 @@ impl Step {
             at: first_record.at,
             node,
             is_byzantine: false,
+            is_manual_timeout: is_manual_timeout(&first_record, &|id| find_record(timeline, id)),
+            byzantine_voter_count: None,
             input: StepInput::from_first_record(timeline, &first_record),
             rules: Vec::new(),
             repeated: 0,
@@ -124,6 +132,9 @@ impl Step {
         step.add_rules(paper, &first_record.evaluations, view);
         let node_before = view.nodes.get(&node)?;
         step.is_byzantine = node_before.is_byzantine;
+        if view.is_bft() && node_before.epoch() == view.epoch {
+            step.byzantine_voter_count = u32::try_from(view.voters.len()).ok();
+        }
         for (name, value) in (paper.variables)(node_before) {
             step.variables.push(Variable { name, before: Some(value), after: None });
         }

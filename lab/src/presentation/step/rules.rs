@@ -5,6 +5,7 @@ use quorumscope_core::record::Endpoint;
 use quorumscope_core::types::{LogIndex, NodeId, Term};
 
 use super::Step;
+use crate::presentation::circumstances::describe_joint_count;
 use crate::presentation::paper::{Handler, Paper, PaperRule, PaperRuleKind};
 use crate::view::View;
 
@@ -111,9 +112,13 @@ impl Step {
             self.rules.push(RuleRow::unreached(handler, rule));
         }
         let first_row = self.rules.len();
-        for evaluation in evaluations.iter().filter(|evaluation| rule.describes(evaluation)) {
+        for (position, evaluation) in evaluations.iter().enumerate() {
+            if !rule.describes(evaluation) {
+                continue;
+            }
             let outcome = Some(evaluation.outcome);
-            let values = rule.format_values(evaluation);
+            let joint_count = evaluations.get(position + 1).and_then(describe_joint_count);
+            let values = rule.format_values(evaluation, self.is_manual_timeout, joint_count);
             let same_outcome_rows = || self.rules.iter().skip(first_row).filter(|row| row.outcome == outcome);
             if same_outcome_rows().any(|row| row.values == values) {
                 continue;

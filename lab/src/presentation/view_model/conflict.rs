@@ -77,7 +77,7 @@ pub fn first_conflict(view: &View) -> Option<Conflict> {
 }
 
 fn last_committed_index(node: &NodeView) -> LogIndex {
-    node.status.commit.min(node.last_index())
+    node.known_commit().min(node.last_index())
 }
 
 fn describe_conflict(index: LogIndex, sides: Vec<ConflictSide>) -> Conflict {

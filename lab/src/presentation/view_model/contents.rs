@@ -10,7 +10,7 @@ use quorumscope_core::protocol::Outcome;
 use quorumscope_core::record::{ClientOperation, Endpoint, Verdict};
 use quorumscope_core::types::{ClientId, LogIndex, NodeId, Term};
 
-use super::{EntryClass, Glyph, MessageDisplay, is_running};
+use super::{EntryClass, Glyph, MessageDisplay};
 use crate::text::{TemplateValue as _, printable, text};
 use crate::view::{Content, MessageView, NodeView, OperationView, View};
 
@@ -19,15 +19,6 @@ const MAX_VALUES: usize = 3;
 
 /// The number of indexes to search for a write. A class of 100 phones adds about 200 entries while it joins.
 const SEARCH_DEPTH: u64 = 256;
-
-/// The names of the first simulated clients, in the order of their ids.
-const CLIENT_NAMES: [&str; 6] = ["Ann", "Bob", "Cat", "Dan", "Eli", "Fay"];
-
-/// Returns the name of a simulated client: Ann for `c1`, Bob for `c2`, and so on. Later clients have none.
-#[must_use]
-pub fn client_name(client: ClientId) -> Option<&'static str> {
-    CLIENT_NAMES.get(usize::try_from(client.0).ok()?.checked_sub(1)?).copied()
-}
 
 /// A log entry or a request, reduced to what fits a small cell.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -206,7 +197,6 @@ impl LogSlot {
 /// A node's log, followed by the values that the node has accepted but keeps outside its log until they commit.
 #[derive(Debug)]
 pub struct NodeLog<'a> {
-    view: &'a View,
     node: &'a NodeView,
     accepted: Vec<Entry>,
 }
@@ -214,8 +204,8 @@ pub struct NodeLog<'a> {
 impl<'a> NodeLog<'a> {
     /// The log of one of the view's nodes.
     #[must_use]
-    pub fn new(view: &'a View, node: &'a NodeView) -> Self {
-        Self { view, node, accepted: (view.presentation().accepted_entries)(node) }
+    pub fn new(view: &View, node: &'a NodeView) -> Self {
+        Self { node, accepted: (view.presentation().accepted_entries)(node) }
     }
 
     /// Describes `entry` as a part of this log.
@@ -224,15 +214,10 @@ impl<'a> NodeLog<'a> {
         ShownValue { retries: self.is_retry(entry).into(), ..ShownValue::from_entry(entry) }
     }
 
-    /// Whether the node knows that `index` is committed. A node that is down has no commit index, so the oracle
-    /// decides.
+    /// Whether the node knows that its entry at `index` is committed, or knew it when it crashed.
     #[must_use]
     pub fn is_committed(&self, index: LogIndex) -> bool {
-        let Some(entry) = self.node.entry(index) else { return false };
-        if index <= self.node.status.commit {
-            return true;
-        }
-        !is_running(self.node) && self.view.decided.get(&index) == Some(&entry.term)
+        self.node.entry(index).is_some() && index <= self.node.known_commit()
     }
 
     fn entry(&self, index: LogIndex) -> Option<&Entry> {

@@ -29,9 +29,10 @@ pub use board::{
     VoteGroup, VoteMark, VoteProgress, board, board_name,
 };
 pub(crate) use board::{is_running, received_from};
+pub use crate::text::client_name;
 pub use conflict::{Conflict, ConflictSide, first_conflict};
 pub use contents::{
-    LogSlot, MessageLabel, NodeLog, NodeSet, RequestStatus, ShownValue, client_name, log_tails, message_label,
+    LogSlot, MessageLabel, NodeLog, NodeSet, RequestStatus, ShownValue, log_tails, message_label,
     node_sets, request_status,
 };
 pub(crate) use contents::{MessageContext, newest_command_holders};

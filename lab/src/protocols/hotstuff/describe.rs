@@ -64,6 +64,7 @@ const VOTE_PHASE: usize = 1;
 const BLOCK_CERTIFIED: usize = 2;
 
 pub(crate) fn describe(event: &Event, out: &mut Description) {
+    let is_manual_timeout = out.is_manual_timeout;
     match event {
         Event::ViewEntered { view, leader, reason } => {
             bind!(out, view, leader)
@@ -168,6 +169,7 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
             .add_rules(&[Rule::HotStuffConsecutiveViews]),
         Event::TimedOut { view, waited, others } => bind!(out, view, waited, others)
             .set_sentence(match others {
+                _ if is_manual_timeout => "{node} abandoned view {view}: its timer was fired manually.",
                 0 => "{node} abandoned view {view} after waiting {waited}.",
                 _ => "{node} abandoned view {view} after {waited}: {others} others had timed out.",
             })

@@ -17,6 +17,7 @@ pub(crate) type ProtocolNode = Epochs<Hybrid<Switches>>;
 
 impl Replica for Hybrid<Switches> {
     const NAME: &str = "hybrid";
+    const TERM_NOUN: &str = "term";
     const ROUTING: Routing = Routing::Primary;
 
     fn rules(config: &Self::Config) -> Switches {

@@ -19,6 +19,8 @@ use crate::check::property::{COMMIT_IS_DECIDED, DECIDED_IS_FINAL};
 use crate::check::{AfterStep, ByzantineChecks, Checks, StoredLog};
 use crate::view::Violation;
 
+const TERM_NOUN: &str = "ballot";
+
 /// The checkers of one run.
 #[derive(Clone)]
 pub(super) struct PaxosChecks {
@@ -45,8 +47,8 @@ impl PaxosChecks {
             votes: Arc::default(),
             chosen: Arc::default(),
             newly_chosen: Vec::new(),
-            execution: Execution::default(),
-            logs: ByzantineChecks::default(),
+            execution: Execution::new(TERM_NOUN),
+            logs: ByzantineChecks::new(TERM_NOUN),
         }
     }
 
@@ -97,7 +99,7 @@ fn describe_conflict(instance: u64, first: &Vote, second: &Vote) -> String {
     let mut first_value = describe_content(&first.value);
     let mut second_value = describe_content(&second.value);
     if first_value == second_value {
-        (first_value, second_value) = describe_both(&first.value, &second.value);
+        (first_value, second_value) = describe_both(&first.value, &second.value, TERM_NOUN);
     }
     format!(
         "instance {instance} chose {first_value} in ballot {}, but {second_value} in ballot {}",
@@ -113,7 +115,7 @@ impl Checks for PaxosChecks {
     fn on_log_changed(&mut self, step: &AfterStep<'_>, truncate: Option<LogIndex>, append: &[Arc<Entry>]) {
         if let Some(entry) = append.iter().find(|entry| self.decided_entry(entry.index) != Some(entry)) {
             let node = step.node;
-            let value = describe(entry);
+            let value = describe(entry, TERM_NOUN);
             let instance = entry.index;
             let detail = format!("{node} learned {value} for instance {instance}, which is not the chosen value");
             self.execution.report(step.at, Some(node), (COMMIT_IS_DECIDED, detail));

@@ -60,10 +60,12 @@ const TRANSFER: Rationale = Rationale(
     "PBFT §4.3, §5.3.2",
 );
 
+const FIRED_MANUALLY: &str = "its timer was fired manually";
+
 const COMMITTED_BY_QUORUM: &str = "Entry {entry} is committed: {node} has commits for sequence number {sequence} in \
     view {view} from {have} of {of} replicas ({by}); a quorum is {needed}.";
 const COMMITTED_BY_PROOF: &str =
-    "Entry {entry} is committed: {from} proved it to {node} with the signatures of {needed} of {of} replicas.";
+    "Entry {entry} is committed: {from} proved it to {node} with the signatures of a quorum.";
 
 const SLOT_TRACK: Track = Track::new("s{number}", &["pre-prepare", "prepare", "commit"]);
 
@@ -74,6 +76,7 @@ const COMMIT_PHASE: usize = 2;
 const SLOT_COMMITTED: usize = 3;
 
 pub(crate) fn describe(event: &Event, out: &mut Description) {
+    let is_manual_timeout = out.is_manual_timeout;
     match event {
         Event::Recovered { view, changing, stable, executed } => bind!(out, view, stable, executed)
             .bind_clause("state", if *changing { "during the change to view {view}" } else { "in view {view}" })
@@ -137,7 +140,7 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
             .show_value("needed", needed)
             .enter_phase(&SLOT_TRACK, *view, sequence.0, COMMIT_PHASE),
         Event::Committed { view, sequence, hash, by } => bind!(out, view, sequence, by, have = by.len())
-            .set_sentence("Sequence number {sequence} is committed at {node} in view {view}: {by} have prepared it.")
+            .set_sentence("Sequence number {sequence} is committed at {node} in view {view}: {by} have sent commits.")
             .set_detail_line("{node} committed sequence number {sequence}")
             .set_rationale(COMMITTED)
             .add_rules(&[Rule::PbftQuorum, Rule::PbftCommitAfterPrepared])
@@ -199,7 +202,8 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
             .set_rationale(SLOW_LEADER)
             .add_rules(&[Rule::PbftReplaceSlowPrimary]),
         Event::TimedOut { view, waited } => bind!(out, view, waited)
-            .set_sentence("{node} complains about view {view}: its timer expired after {waited}.")
+            .set_reason(if is_manual_timeout { FIRED_MANUALLY } else { "its timer expired after {waited}" })
+            .set_sentence("{node} complains about view {view}: {reason}.")
             .set_headline("{node} complains about view {view}")
             .set_rationale(COMPLAINT),
         Event::ViewChangeBegan { from, to, reason } => {
@@ -210,12 +214,12 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
                 .set_succession(Succession::GaveUp);
             match reason {
                 ViewChangeReason::RequestWaited(span) => bind!(out, span)
-                    .set_reason("a request timed out after {span}")
+                    .set_reason(if is_manual_timeout { FIRED_MANUALLY } else { "a request timed out after {span}" })
                     .set_rationale(TIMER)
                     .add_rules(&[Rule::PbftTimerGrows])
                     .set_section("PBFT §4.4"),
                 ViewChangeReason::NewViewMissing(span) => bind!(out, span)
-                    .set_reason("the new view did not start within {span}")
+                    .set_reason(if is_manual_timeout { FIRED_MANUALLY } else { "the new view did not start within {span}" })
                     .set_rationale(TIMER)
                     .add_rules(&[Rule::PbftTimerGrows]),
                 ViewChangeReason::Complaints { complaints } => bind!(out, complaints)

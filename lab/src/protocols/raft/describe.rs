@@ -24,6 +24,7 @@ const REPLICATE_PHASE: usize = 0;
 const LAST_INCLUDED_LABEL: &str = "last included index";
 
 pub(crate) fn describe(event: &Event, out: &mut Description) {
+    let is_manual_timeout = out.is_manual_timeout;
     match event {
         Event::Recovered { term, voted_for, last_index } => bind!(out, term, candidate = voted_for, index = last_index)
             .bind_clause("vote", if voted_for.is_some() { "a vote for {candidate}" } else { "no vote cast" })
@@ -58,7 +59,8 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
                 .set_role_cause(RoleCause::Change)
         }
         Event::BecamePreCandidate { prospective } => bind!(out, term = prospective)
-            .set_sentence("{node}'s election timeout expired, so it starts a pre-vote for term {term}.")
+            .set_reason(if is_manual_timeout { "timer was fired manually" } else { "election timeout expired" })
+            .set_sentence("{node}'s {reason}, so it starts a pre-vote for term {term}.")
             .set_detail_line("{node} starts a pre-vote for term {term}")
             .set_rationale(rationale::PRE_VOTE)
             .show_value("proposed term", prospective)
@@ -105,16 +107,20 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
         Event::VoteCounted { pre_vote, term, voter, granted, granted_total: have, needed } => {
             bind!(out, term, voter, have, needed)
                 .bind_clause("kind", if *pre_vote { "pre-vote" } else { "vote request" })
-                .set_sentence(if *granted {
-                    "{voter} granted {node}'s {kind} for term {term}: {have} of the {needed} needed."
-                } else {
-                    "{voter} denied {node}'s {kind} for term {term}: still {have} of the {needed} needed."
-                })
                 .set_rationale(rationale::MAJORITY)
                 .set_section(if *pre_vote { "thesis §9.6" } else { "Raft §5.2" })
-                .add_rules(&[Rule::MajorityQuorum])
-                .show_value("granted so far", have)
-                .show_value("needed", needed)
+                .add_rules(&[Rule::MajorityQuorum, Rule::OneVotePerTerm])
+                .show_value("granted so far", have);
+            // In a joint configuration `needed` covers only the new voters, and only a granted vote is counted.
+            match (granted, out.joint_count.take()) {
+                (false, _) => out.set_sentence("{voter} denied {node}'s {kind} for term {term}."),
+                (true, Some(count)) => bind!(out, count)
+                    .set_sentence("{voter} granted {node}'s {kind} for term {term}: {count}.")
+                    .set_rationale(rationale::JOINT),
+                (true, None) => out
+                    .set_sentence("{voter} granted {node}'s {kind} for term {term}: {have} of the {needed} needed.")
+                    .show_value("needed", needed),
+            }
         }
         Event::EntriesAppended { first, last, term } => bind!(out, term, entries = format_entry_range(*first, *last))
             .set_sentence("{node} appended {entries} in term {term} to its own log.")
@@ -167,7 +173,7 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
                 .show_value("after", to);
             match reason {
                 CommitReason::QuorumHolds => out
-                    .set_reason("a quorum has these entries on disk")
+                    .set_reason("a quorum has confirmed these entries")
                     .set_rationale(rationale::COMMIT)
                     .add_rules(&[Rule::MajorityQuorum, Rule::CommitOwnTermOnly]),
                 CommitReason::LeaderCommit(leader) => bind!(out, leader)
@@ -388,7 +394,11 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
             .add_rules(&[Rule::LeaderDiskWorks])
             .show_value("waited", waited),
         Event::CheckQuorumFailed { heard, within } => bind!(out, heard, span = within)
-            .set_sentence("{node} has heard only from {heard} for {span}, which is not a quorum.")
+            .set_sentence(if is_manual_timeout {
+                "{node}'s timer was fired manually. It has heard only from {heard}, which is not a quorum."
+            } else {
+                "{node} has heard only from {heard} for {span}, which is not a quorum."
+            })
             .set_rationale(rationale::CHECK_QUORUM)
             .add_rules(&[Rule::CheckQuorum, Rule::VotersConfirm])
             .show_value("heard", heard)

@@ -168,7 +168,7 @@ pub(super) fn explain_uncommitted(view: &View, index: LogIndex, term: Term, out:
             .add_rules(&[Rule::CommitOwnTermOnly]),
         None => bind!(out, term).set_sentence(
             "Entry {entry} is not committed although {held} hold it on disk now ({nodes}): a copy counts only on a \
-             node that is still in term {term}, and no node's commit index covers it.",
+             node that is still in term {term}.",
         ),
     };
 

@@ -21,7 +21,7 @@ pub(crate) static PRESENTATION: Presentation = Presentation {
     commit_rationale: rationale::COMMIT,
     commit_rules: &[Rule::MajorityQuorum, Rule::CommitOwnTermOnly],
     conflict_rationale: Rationale(rationale::CONFLICT.principle(), rationale::COMMIT.section()),
-    commit_sentence: "Entry {entry} is committed: a majority has it on disk, and every later leader will have it.",
+    commit_sentence: "Entry {entry} is committed: a majority has it on disk.",
     rejects_log,
     commit_support: explanation::commit_support,
     explain_committed: explanation::explain_committed,

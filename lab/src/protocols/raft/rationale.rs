@@ -48,7 +48,7 @@ pub(super) const BACK_UP: Rationale =
     Rationale("The leader backs up until both logs match, and replicates from there.", "Raft §5.3");
 pub(super) const COMMIT: Rationale = Rationale(
     "An entry from the leader's own [[term]] is [[committed]] once a [[majority]] has stored it, as are all earlier \
-     entries.",
+     entries. Every later leader will have it.",
     "Raft §5.3, §5.4.2",
 );
 pub(super) const LEADER_COMMIT: Rationale = Rationale(

@@ -47,13 +47,20 @@ pub(crate) fn role_label(role: Role) -> &'static str {
     }
 }
 
-fn commit_support(records: Records<'_, '_>, view: &View, index: LogIndex, _: Term) -> CommitSupport {
+fn commit_support(records: Records<'_, '_>, view: &View, index: LogIndex, term: Term) -> CommitSupport {
     let signers = find_commit_proof(records, None, index).and_then(|(record, _)| Description::facts(record)?.signers);
     let Some((template, nodes)) = signers else { return support_from_commit_indexes(view, index) };
+    let template = if view.epoch_of(term) < view.epoch { "signed by {have} voters of its epoch" } else { template };
     CommitSupport { text: text!(template, have = nodes.len(), of = view.voters.len()), nodes }
 }
 
-fn explain_committed(records: Records<'_, '_>, view: &View, index: LogIndex, _: Term, out: &mut Description) {
+fn explain_committed(records: Records<'_, '_>, view: &View, index: LogIndex, term: Term, out: &mut Description) {
+    // The view has only the current voters, whose number says nothing about an earlier epoch's quorum.
+    if view.epoch_of(term) < view.epoch {
+        out.set_sentence("Entry {entry} is committed: a quorum of that epoch's voters has signed its certificates.");
+        return;
+    }
+
     let voter_count = view.voters.len();
     let needed = ByzantineQuorum::new(&view.voters, false).needed();
     let quorum_text = text!("{needed} of {of}", needed, of = voter_count);
@@ -66,7 +73,7 @@ fn explain_committed(records: Records<'_, '_>, view: &View, index: LogIndex, _: 
             out.set_reason(&certificate.fill(template)).set_sentence("{reason}")
         }
         _ => out.set_sentence(
-            "Entry {entry} is committed: {node} holds certificates for it, signed by at least {needed} of {of} \
+            "Entry {entry} is committed: {node} holds certificates for it, signed by a quorum of the {of} \
              replicas.",
         ),
     };

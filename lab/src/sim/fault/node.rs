@@ -19,7 +19,7 @@ use crate::sim::protocol::SimProtocol;
 use crate::sim::queue::Event;
 use crate::sim::setup::check_range;
 use crate::sim::world::{World, event_index};
-use crate::view::Liveness;
+use crate::view::{Liveness, last_committed_on_disk};
 
 impl<P: SimProtocol> World<P> {
     pub(super) fn crash(&mut self, node: NodeId, command: &Command) -> Result<(), CommandError> {
@@ -43,6 +43,11 @@ impl<P: SimProtocol> World<P> {
 
         let node = &mut self.nodes[index];
         let held_messages: Vec<_> = node.held_messages().map(|message| message.id).collect();
+        if let Some(protocol) = node.protocol() {
+            let commit = protocol.status_summary().commit;
+            let term_in_memory = |index| protocol.log().term_at(index);
+            node.commit_at_crash = last_committed_on_disk(&node.disk.image.log, commit, &term_in_memory);
+        }
         node.liveness = Liveness::Crashed;
         if let Some(adversary) = &mut node.adversary {
             adversary.second_copy = None;
@@ -233,6 +238,7 @@ impl<P: SimProtocol> World<P> {
         let node = &mut self.nodes[index];
         node.disk.image = Arc::new(DiskImage::empty());
         node.disk.has_hard = true;
+        node.commit_at_crash = LogIndex::ZERO;
         let incarnation = node.incarnation;
         self.recorder.emit(stamp, || {
             Body::NodeState(Box::new(NodeState {

@@ -252,3 +252,34 @@ fn scenario_reproduces_the_attempt() {
         assert!(run.simulation().view() == play.view, "{text}");
     }
 }
+
+/// Whether the picture has a banner at the end of a solved attempt, and the view at that time.
+fn final_banner_and_view(challenge: &Challenge, attempt: &Attempt) -> (bool, quorumscope_lab::view::View) {
+    assert_eq!(attempt.last_turn().status, Status::Solved, "{}", challenge.file.name);
+    let mut run = quorumscope_lab::scenario::Run::new(&attempt.scenario).expect("the scenario is valid");
+    run.run_until(attempt.last_turn().end);
+    let view = run.simulation().view();
+    (challenge.show.details.participants(&view).banner.is_some(), view)
+}
+
+#[test]
+fn solutions_that_violate_safety_show_a_banner() {
+    for challenge in all() {
+        let attempt = challenge.play(&challenge.solution).expect("legal moves");
+        let (has_banner, view) = final_banner_and_view(&challenge, &attempt);
+        assert!(has_banner || view.violations.is_empty(), "{}", challenge.file.name);
+    }
+}
+
+/// In the paper's own solution, the node that has committed x=1 is down at the end.
+#[test]
+fn write_lost_at_a_crashed_node_is_a_conflict() {
+    let challenge = built_in("figure-8-from-scratch");
+    let moves = "timeout.n1/run/partition.n1.n2/ann.n1/run/crash.n1/heal/timeout.n5/run/partition.n5/bob.n5/run/\
+                 crash.n5/restart.n1/heal/timeout.n1/run/timeout.n1/run/crash.n1/restart.n5/timeout.n5/run/\
+                 timeout.n5/run";
+    let (has_banner, view) = final_banner_and_view(&challenge, &link::replay(&challenge, moves).expect("legal moves"));
+    let conflict = crate::scene::ring::find_conflict(&view).expect("a conflict");
+    assert!(has_banner);
+    assert_eq!(conflict.side_of(quorumscope_core::types::NodeId(1)).map(|side| side.label.as_str()), Some("x=1"));
+}

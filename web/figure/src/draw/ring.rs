@@ -1,7 +1,6 @@
 //! The cluster panel of a figure: the cluster with a legend and a clock.
 
 use quorumscope_core::types::NodeId;
-use quorumscope_lab::presentation::view_model;
 use quorumscope_lab::view::View;
 
 use super::cluster::{ClusterPicture, Details, Highlights};
@@ -75,13 +74,14 @@ pub(super) fn draw(frame: &FrameData<'_>, size: Size, options: &FrameOptions) ->
     shapes
 }
 
-/// Draws as many of the latest terms and of the message symbols in the picture as fit.
+/// Draws as many of the terms and of the message symbols in the picture as fit.
 fn draw_legend(view: &View, cluster: &ClusterPicture, size: Size) -> Vec<Shape> {
     let mut items: Vec<(Shape, String)> = Vec::new();
-    let max_terms = if cluster.details.terms { (size.width / 200.0) as usize } else { 0 };
-    for term in table::legend_terms(view, max_terms) {
+    let max_full_labels = (size.width / 200.0) as usize;
+    let terms = if cluster.details.terms { table::legend_terms(view, max_full_labels) } else { Vec::new() };
+    for (term, label) in terms {
         let swatch = Shape::rect(Point::new(2.0, -8.5), (9.0, 9.0), 3.0, fill(TERMS[hue_in(view, term) as usize]));
-        items.push((swatch, view_model::term_label(view.protocol_name(), view.epoch_of(term), term)));
+        items.push((swatch, label));
     }
     for kind in cluster.message_symbols() {
         items.push((message::sample(kind, Point::new(6.0, -4.0), 0.58), wording::kind(view, kind).into()));

@@ -17,7 +17,7 @@ pub const WORDS: &[GlossaryEntry] = &[
     ("leader", "The node that accepts requests, orders them and sends them to the others."),
     (
         "quorum",
-        "Enough nodes to decide. Any two quorums share a node, so they cannot decide two different things. In Raft it is a majority; with f Byzantine nodes, 2f+1 of 3f+1.",
+        "Enough nodes to decide. Any two quorums share a node, so they cannot decide two different things. In Raft it is a majority; with f Byzantine nodes, 2f+1 of 3f+1, and more in a larger cluster.",
     ),
     ("majority", "More than half of the voters: three of five. Two majorities always share a node."),
     (
@@ -164,7 +164,7 @@ pub const WORDS: &[GlossaryEntry] = &[
     ("checkpoint", "A replica's state after a certain sequence number. The replica signs its digest."),
     (
         "stable checkpoint",
-        "A checkpoint with matching signatures from a quorum: 2f+1 of 3f+1 replicas. It replaces the log up to its sequence number.",
+        "A checkpoint with matching signatures from a quorum, such as 2f+1 of 3f+1 replicas. It replaces the log up to its sequence number.",
     ),
     (
         "watermarks",

@@ -26,7 +26,7 @@ use super::layout::Layout;
 use super::sides::connected_components;
 
 /// The number of hues that terms cycle through. The term's number is always shown too.
-pub const HUE_COUNT: u64 = 6;
+pub const HUE_COUNT: u64 = 8;
 
 /// The hue of a term: one of [`HUE_COUNT`], or 0 before the first term. It depends only on the displayed number, so a
 /// tab, which is not told the instance, agrees with the projector.

@@ -12,7 +12,7 @@ use quorumscope_core::record::TransferProgress;
 use quorumscope_core::types::{LogIndex, NodeId, Term};
 use quorumscope_lab::presentation::members::MemberStatus;
 use quorumscope_lab::presentation::snapshots::SnapshotContents;
-use quorumscope_lab::presentation::view_model::{NodeLog, RingStyle, ShownValue};
+use quorumscope_lab::presentation::view_model::{self, NodeLog, RingStyle, ShownValue};
 use quorumscope_lab::view::{Liveness, NodeView, View};
 
 use super::columns::{Column, Divergence, Extent};
@@ -27,7 +27,7 @@ pub struct Table {
     pub divergence: Divergence,
     /// For each column, whether the oracle counts it as committed.
     pub decided: Vec<bool>,
-    /// The first and last index that are committed without any running node knowing it yet.
+    /// The first and last index that are committed without any node knowing it yet.
     pub unknown_commits: Option<(LogIndex, LogIndex)>,
     /// One row per node.
     pub rows: Vec<Row>,
@@ -44,7 +44,7 @@ pub struct Row {
     pub is_leader: bool,
     /// The node's membership status, such as voter or learner.
     pub membership: MemberStatus,
-    /// The node's commit index.
+    /// The node's commit index, or its last one if it has crashed.
     pub commit: LogIndex,
     /// The number of columns that a snapshot has replaced. Those columns have no cells.
     pub compacted_columns: u64,
@@ -153,7 +153,7 @@ fn build_row(
         is_running: is_running(node),
         is_leader,
         membership,
-        commit: node.status.commit,
+        commit: node.known_commit(),
         compacted_columns: compacted_count as u64,
         base_index: node.base.index,
         snapshot,
@@ -164,10 +164,9 @@ fn build_row(
     }
 }
 
-/// The first and last index that are committed without any running node knowing it yet.
+/// The first and last index that are committed without any node knowing it yet.
 fn unknown_commits(view: &View) -> Option<(LogIndex, LogIndex)> {
-    let running = view.nodes.values().filter(|node| is_running(node));
-    let last_known = running.map(|node| node.status.commit.max(node.base.index)).max()?;
+    let last_known = view.nodes.values().map(|node| node.known_commit().max(node.base.index)).max()?;
     let (last_decided, _) = view.decided.last()?;
     let first_unknown = last_known.next();
     if first_unknown <= *last_decided { Some((first_unknown, *last_decided)) } else { None }
@@ -194,17 +193,30 @@ pub fn terms(view: &View) -> Vec<Term> {
     small_sort::distinct(terms.into_iter().filter(|term| hue_in(view, *term) > 0))
 }
 
-/// The newest terms with distinct hues. Hues repeat, so an older term is identified by its number alone.
+/// The newest terms with distinct hues, with their labels. Hues repeat, so an older term is identified by its number
+/// alone. If there are more than `max_full_labels` terms, all but the first have only their number.
 #[must_use]
-pub fn legend_terms(view: &View, max_count: usize) -> Vec<Term> {
+pub fn legend_terms(view: &View, max_full_labels: usize) -> Vec<(Term, String)> {
     let mut shown: Vec<Term> = Vec::new();
     for term in terms(view).into_iter().rev() {
-        if shown.len() < max_count && !shown.iter().any(|other| hue_in(view, *other) == hue_in(view, term)) {
-            shown.push(term);
+        if !shown.iter().any(|other| hue_in(view, *other) == hue_in(view, term)) {
+            shown.insert(0, term);
         }
     }
-    shown.reverse();
-    shown
+
+    let mut items = Vec::new();
+    let mut previous_instance = None;
+    for term in &shown {
+        // Numbers start again in a new epoch or protocol instance, which only the full label names.
+        let label = if shown.len() > max_full_labels && previous_instance == Some(term.instance()) {
+            term.within_instance().0.to_string()
+        } else {
+            view_model::term_label(view.protocol_name(), view.epoch_of(*term), *term)
+        };
+        items.push((*term, label));
+        previous_instance = Some(term.instance());
+    }
+    items
 }
 
 #[cfg(test)]
@@ -216,15 +228,19 @@ mod tests {
     use quorumscope_core::snapshot::LogBase;
     use quorumscope_core::types::{ClientId, RequestNumber, WallTime};
 
-    #[test]
-    fn legend_hues_are_distinct() {
+    fn legend_labels(terms: &[u64], max_full_labels: usize) -> Vec<String> {
         let mut view = View::default();
-        for (id, term) in [(1, 3), (2, 9), (3, 4), (4, 10), (5, 11)] {
-            let status = quorumscope_core::record::NodeStatus { term: Term(term), ..Default::default() };
+        for (id, term) in (1..).zip(terms) {
+            let status = quorumscope_core::record::NodeStatus { term: Term(*term), ..Default::default() };
             view.nodes.insert(NodeId(id), NodeView { status, ..NodeView::default() });
         }
-        assert_eq!(legend_terms(&view, 4), [Term(9), Term(10), Term(11)]);
-        assert_eq!(legend_terms(&view, 2), [Term(10), Term(11)]);
+        legend_terms(&view, max_full_labels).into_iter().map(|(_, label)| label).collect()
+    }
+
+    #[test]
+    fn legend_lists_each_hue_once() {
+        assert_eq!(legend_labels(&[3, 11, 4, 12, 13], 4), ["term 11", "term 12", "term 13"]);
+        assert_eq!(legend_labels(&[1, 2, 3, 4, 5, 6, 7, 8], 4), ["term 1", "2", "3", "4", "5", "6", "7", "8"]);
     }
 
     fn table(view: &View, max_columns: u64) -> Table {

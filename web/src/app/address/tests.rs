@@ -286,6 +286,7 @@ fn lecture_option_combines_with_every_link() {
         "#protocol=paxos",
         "#laboratory",
         "#scenario=three",
+        "#scenario=pbft-view-change",
         "#scenario=three&rule=vote.grant",
         "#without=raft.majority-quorum",
         &tiny_link(),

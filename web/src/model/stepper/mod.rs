@@ -12,6 +12,7 @@ mod tests;
 use quorumscope_core::record::Body;
 use quorumscope_core::types::{NodeId, RecordId, Time};
 use quorumscope_lab::presentation::paper::Paper;
+use quorumscope_lab::presentation::step::reasons::rule_reason;
 use quorumscope_lab::presentation::step::{Compared, ComparedEntries, RuleRow, Step, find};
 use strum::{EnumString, IntoStaticStr};
 
@@ -129,6 +130,18 @@ impl Player {
     #[must_use]
     pub fn paper(&self) -> Option<&'static Paper> {
         if matches!(self.step_access, StepAccess::None) { None } else { self.run().cursor.view.protocol_name().paper() }
+    }
+
+    /// The purpose of the selected rule, as it applies to this run. Empty if no rule is selected.
+    #[must_use]
+    pub fn selected_rule_reason(&self) -> String {
+        let step = self.stepper.step.as_deref();
+        let selected_rule = match step {
+            Some(_) => self.stepper.selected_row().map(|row| row.rule),
+            None => self.paper().and_then(|paper| paper.rules().nth(self.stepper.row?)),
+        };
+        let Some(rule) = selected_rule else { return String::new() };
+        rule_reason(rule, step, &self.run().cursor.view, self.run().scenario.disabled_rules())
     }
 
     pub(super) fn on_step_action(&mut self, action: StepAction) {

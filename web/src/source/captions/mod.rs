@@ -11,7 +11,7 @@ use quorumscope_core::types::{RecordId, Time, TimeDelta};
 use quorumscope_lab::check::property;
 use quorumscope_lab::presentation::explanation;
 use quorumscope_lab::presentation::timeline::Timeline;
-use quorumscope_lab::scenario::{ProtocolName, Run, Scenario};
+use quorumscope_lab::scenario::{Run, Scenario};
 use quorumscope_lab::view::View;
 use serde::{Deserialize, Serialize};
 
@@ -59,8 +59,8 @@ pub enum CaptionKind {
 impl Caption {
     /// The caption of the violation itself, which needs no records.
     #[must_use]
-    pub fn of_violation(violation: &Counterexample, protocol: ProtocolName) -> Self {
-        let detail = rules::violation_detail(violation, protocol);
+    pub fn of_violation(violation: &Counterexample) -> Self {
+        let detail = rules::violation_detail(violation);
         let text = if detail.is_empty() { rules::violation_summary(violation) } else { detail };
         Self { at: violation.at, kind: CaptionKind::Violation, text }
     }
@@ -71,7 +71,7 @@ impl Caption {
 /// Returns one to [`MAX_CAPTIONS`] captions in time order. One of them is the violation.
 #[must_use]
 pub fn explain(scenario: &Scenario, violation: &Counterexample, blamed: &[Rule]) -> Vec<Caption> {
-    let mut captions = vec![Caption::of_violation(violation, scenario.protocol)];
+    let mut captions = vec![Caption::of_violation(violation)];
     let Some(mut history) = History::record(scenario, violation.at + TIME_AFTER_VIOLATION) else { return captions };
     let [first_value, second_value, lost_write] = values::captions(&mut history);
     let rule = rule::caption(&mut history, scenario, blamed, violation.at);

@@ -1,15 +1,20 @@
 //! Finds the moment at which a disabled rule would have acted.
 //!
-//! For the main safety rules, a detector looks for the step that the rule forbids. It picks the last one before the
-//! violation, because earlier ones may have done no harm. Every other rule gets the first difference between the run
-//! with the rule and the run without it.
+//! A detector looks for the step that the rule forbids, or else the handlers' own reports name it. For a safety rule,
+//! the last such step before the violation counts, because earlier ones may have done no harm. For a liveness rule it
+//! is the first, because the later ones repeat it. Every other rule gets the first difference between the run with the
+//! rule and the run without it.
 
+use quorumscope_core::entry::EntryKind;
 use quorumscope_core::event::{CommitReason, Event};
+use quorumscope_core::protocol::RuleOutcome;
 use quorumscope_core::protocols::{hotstuff, paxos, pbft, raft};
 use quorumscope_core::quorum::{byzantine_quorum, majority};
 use quorumscope_core::record::{AnyHard, AnyMessage, Body, Record};
-use quorumscope_core::rules::Rule;
+use quorumscope_core::rules::{Rule, RuleKind};
 use quorumscope_core::types::{NodeId, Sequence, Term, Time};
+use quorumscope_lab::presentation::step::reasons::describe_waived_rule;
+use quorumscope_lab::presentation::view_model::peer_message_display;
 use quorumscope_lab::scenario::Scenario;
 
 use super::{Caption, CaptionKind, History};
@@ -25,16 +30,17 @@ pub(super) fn caption(
     blamed: &[Rule],
     violation_time: Time,
 ) -> Option<Caption> {
-    // A forbidden step at the time of the violation is often only the one that exposes an earlier one.
     let start = history.records.partition_point(|record| record.at < violation_time);
-    let positions = (0..start).rev().chain(start..history.position_after(violation_time));
-    for detect in blamed.iter().filter_map(|rule| detector_for(*rule)) {
-        for position in positions.clone() {
-            let Record { at, node, .. } = history.records[position];
-            if let Some(node) = node
-                && let Some(text) = detect(history, position, node)
-            {
-                return Some(Caption { at, kind: CaptionKind::Rule, text });
+    let end = history.position_after(violation_time);
+    for rule in blamed {
+        let positions: Vec<usize> = match rule.kind() {
+            // A forbidden step at the time of the violation is often only the one that exposes an earlier one.
+            RuleKind::Safety => (0..start).rev().chain(start..end).collect(),
+            RuleKind::Liveness => (0..end).collect(),
+        };
+        for position in positions {
+            if let Some(text) = describe_forbidden_step(history, position, *rule) {
+                return Some(Caption { at: history.records[position].at, kind: CaptionKind::Rule, text });
             }
         }
     }
@@ -43,13 +49,39 @@ pub(super) fn caption(
     Some(Caption { at, kind: CaptionKind::Rule, text })
 }
 
+/// Describes the record at `position`, if it is a step that `rule` forbids.
+fn describe_forbidden_step(history: &mut History, position: usize, rule: Rule) -> Option<String> {
+    let record = &history.records[position];
+    let node = record.node?;
+    match detector_for(rule) {
+        Some(detect) => detect(history, position, node),
+        None => describe_waived_rule(&history.timeline, record, rule),
+    }
+}
+
 fn detector_for(rule: Rule) -> Option<Detector> {
     Some(match rule {
         Rule::MajorityQuorum => detect_minority_leader,
-        Rule::OneVotePerTerm => detect_second_vote,
+        Rule::OneVotePerTerm | Rule::VoteKeptWithinTerm => detect_second_vote,
         Rule::UpToDateCheck => detect_vote_for_stale_log,
         Rule::ConsistencyCheck => detect_append_after_mismatch,
         Rule::CommitOwnTermOnly => detect_commit_of_older_term,
+        Rule::KeepMatchingSuffix => detect_truncation_without_conflict,
+        Rule::ExactlyOnce => detect_second_execution,
+        Rule::PersistVoteBeforeReply
+        | Rule::PersistAppendBeforeReply
+        | Rule::PersistBeforeCampaign
+        | Rule::SnapshotDurableBeforeReply
+        | Rule::PaxosPersistPromise
+        | Rule::PaxosPersistAccepted
+        | Rule::PaxosPersistBeforePrepare
+        | Rule::PbftPersistBeforePrepare
+        | Rule::PbftPersistBeforeCommit
+        | Rule::PbftPersistBeforeViewChange
+        | Rule::HotStuffPersistBeforeVote
+        | Rule::HybridPersistBeforeAck
+        | Rule::HybridPersistBeforeVote
+        | Rule::HybridPersistBeforeStop => detect_announced_write_lost,
         Rule::PaxosHighestBallotWins => detect_lower_ballot_adopted,
         Rule::PbftQuorum => detect_small_quorum,
         Rule::PbftCommitAfterPrepared => detect_unprepared_commit,
@@ -149,6 +181,46 @@ fn detect_commit_of_older_term(history: &mut History, position: usize, node: Nod
     let leader = history.view_before(position).nodes.get(&node)?;
     let entry = leader.entry(to).filter(|entry| entry.term < leader.status.term)?;
     Some(words::commit_of_older_term(node, leader.status.term, entry))
+}
+
+fn detect_truncation_without_conflict(history: &mut History, position: usize, node: NodeId) -> Option<String> {
+    let record = &history.records[position];
+    let Event::Raft(raft::Event::LogTruncated { from, leader, .. }) = *protocol_event(record)? else { return None };
+    let arrival = history.record_by_id(record.cause?)?;
+    let Body::Delivered { message } = arrival.body else { return None };
+    if !arrival.evaluations.iter().any(|evaluation| evaluation.outcome == RuleOutcome::Waived) {
+        return None;
+    }
+
+    let sent_at = history.record_by_id(message)?.at;
+    let arrival_position = history.timeline.find(arrival.id)?;
+    let removed = history.timeline.view_at(arrival_position).nodes.get(&node)?.entry(from)?;
+    Some(words::truncation_without_conflict(node, leader, sent_at, removed))
+}
+
+fn detect_second_execution(history: &mut History, position: usize, node: NodeId) -> Option<String> {
+    let Body::AppliedThrough { through, .. } = history.records[position].body else { return None };
+    let log = &history.view_before(position).nodes.get(&node)?.log;
+    let retry = log.iter().find(|entry| entry.index == through && entry.kind == EntryKind::Command)?;
+    let original = log.iter().find(|entry| (entry.client, entry.number) == (retry.client, retry.number))?;
+    if original.index < retry.index { Some(words::second_execution(node, original.index, retry)) } else { None }
+}
+
+/// Finds a crash that loses a write, after the node has sent a message without waiting for that write.
+fn detect_announced_write_lost(history: &mut History, position: usize, node: NodeId) -> Option<String> {
+    let Body::Crashed { survived } = history.records[position].body else { return None };
+    let pending_writes = &history.view_before(position).nodes.get(&node)?.writing;
+    let first_lost = pending_writes.iter().map(|write| write.write_id).find(|write_id| Some(*write_id) > survived)?;
+
+    let own_records = history.records[..position].iter().filter(|record| record.node == Some(node));
+    let begins_lost_write =
+        |record: &Record| matches!(&record.body, Body::WriteBegan(write) if write.write_id == first_lost);
+    for record in own_records.skip_while(|record| !begins_lost_write(record)) {
+        if let Body::Sent { message, after: None, .. } = &record.body {
+            return Some(words::announced_write_lost(node, &peer_message_display(message).name));
+        }
+    }
+    None
 }
 
 fn detect_lower_ballot_adopted(history: &mut History, position: usize, node: NodeId) -> Option<String> {
@@ -261,7 +333,8 @@ fn first_difference(
     Some((at, words::first_difference(text_off, text_on)?))
 }
 
-/// The leading `records` that belong to one event at the time `at`, without those of the network.
+/// The leading `records` that belong to one event at the time `at`, without those of the network, and without
+/// status changes, which only repeat the protocol's events.
 fn rest_of_event(records: &[Record], at: Time) -> Vec<&Record> {
     let mut event_records = Vec::new();
     for (offset, record) in records.iter().enumerate() {
@@ -269,7 +342,7 @@ fn rest_of_event(records: &[Record], at: Time) -> Vec<&Record> {
         if record.at != at || begins_next_event {
             break;
         }
-        if !matches!(record.body, Body::Departed { .. } | Body::Dropped { .. }) {
+        if !matches!(record.body, Body::Departed { .. } | Body::Dropped { .. } | Body::Status(_)) {
             event_records.push(record);
         }
     }

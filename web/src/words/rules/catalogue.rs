@@ -316,7 +316,7 @@ mod tests {
         for protocol in ProtocolName::ALL {
             assert!((4..=6).contains(&main_rules(protocol).count()), "{}", protocol.name());
         }
-        for rule in crate::source::targeted_search::WITH_SHORT_WITNESS {
+        for rule in crate::source::targeted_search::MAIN_SAFETY_RULES {
             assert!(MAIN_RULES.contains(&rule), "{}", rule.name());
         }
     }
