@@ -144,7 +144,7 @@ pub fn parse_operation(value: &JsValue, machine: MachineKind) -> Result<AnyComma
 fn read_operation(value: &JsValue, machine: MachineKind) -> Result<AnyCommand, String> {
     let actions = Properties::new(value, &["set", "get", "delete", "command"])?;
     if let Some(text) = actions.text("command")? {
-        return AnyCommand::read(machine, &text);
+        return AnyCommand::parse(machine, &text);
     }
     if machine != MachineKind::Kv {
         return Err("this run's state machine expects { command: \"…\" }".into());

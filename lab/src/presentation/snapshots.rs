@@ -166,7 +166,7 @@ impl View {
             let last_client = self.clients.keys().copied().filter(|client| client.0 <= MAX_OPEN_SESSIONS).max();
             for open_sessions in [None, last_client] {
                 if let Some(rebuilt) =
-                    replay_and_verify(MachineSetup { kind, open_sessions, ..MachineSetup::default() }.empty())
+                    replay_and_verify(MachineSetup { kind, open_sessions, ..MachineSetup::default() }.initial_machine())
                 {
                     return Some(rebuilt);
                 }
@@ -174,7 +174,7 @@ impl View {
         }
 
         // The checkpoint of a native replica also covers the history for watchers.
-        replay_and_verify(Sessions::of(AnyMachine::Kv(KeyValue::default())))
+        replay_and_verify(Sessions::new(AnyMachine::Kv(KeyValue::default())))
     }
 
     /// The entry that `node` has applied at `index`. An edge lacks some commands, which the other logs provide.

@@ -70,7 +70,7 @@ impl<P: SimProtocol> World<P> {
         let (job, mut cause) = node.jobs.remove(0);
         let report = match job {
             Job::Snapshot(state, digest) => {
-                let snapshot = match state.make(node.initial_state.clone()) {
+                let snapshot = match state.into_snapshot(node.initial_state.clone()) {
                     Ok(snapshot) => snapshot,
                     Err(reason) => return self.halt(index, cause, reason),
                 };

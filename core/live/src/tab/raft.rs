@@ -77,7 +77,7 @@ impl TabProtocol for Raft {
 
         let Some(RunningNode { node, .. }) = &mut tab.running else { return };
         for state in core::mem::take(&mut node.outbox().snapshots) {
-            match state.make(Sessions::default()) {
+            match state.into_snapshot(Sessions::default()) {
                 Ok(snapshot) => node.on_snapshot_made(snapshot),
                 Err(reason) => node.halt(reason),
             }

@@ -12,7 +12,7 @@ use crate::testing::pbft_settings;
 /// The runs must also cover the listed events, none of which requires a Byzantine node.
 #[test]
 fn four_replicas_are_safe_and_live_under_faults() {
-    let kinds = [
+    let required_events = [
         "Recovered",
         "RequestsRelayed",
         "CaughtUp",
@@ -24,7 +24,7 @@ fn four_replicas_are_safe_and_live_under_faults() {
         "Transferred",
         "MissingRequested",
     ];
-    properties::assert_survives_random_faults(300, 30, |seed| Cluster::new(4, seed), &kinds);
+    properties::assert_survives_random_faults(300, 30, |seed| Cluster::new(4, seed), &required_events);
 }
 
 #[test]
@@ -36,5 +36,10 @@ fn seven_replicas_are_safe_and_live_under_faults() {
 fn real_signatures_are_safe_and_live_under_faults() {
     let config =
         Config::new(pbft_settings(settings(4)), Switches::all_on(), Arc::new(RealKeys)).expect("valid settings");
-    properties::assert_survives_random_faults(2, 10, |seed| Cluster::with_config(4, seed, config.clone()).with_real_keys(), &[]);
+    properties::assert_survives_random_faults(
+        2,
+        10,
+        |seed| Cluster::with_config(4, seed, config.clone()).with_real_keys(),
+        &[],
+    );
 }

@@ -203,7 +203,7 @@ fn set_timeouts(
 fn apply_settings(scenario: &mut Scenario, settings: SustainedSettings) {
     let mut all_settings = Settings::default();
     all_settings.for_each(|protocol_settings| protocol_settings.sustain(settings));
-    scenario.settings = all_settings.only(scenario.protocol);
+    scenario.settings = all_settings.keep_only(scenario.protocol);
 }
 
 /// Adds the adversity's steps. Returns the time of the last one, or a time by which a leader is elected.
@@ -214,7 +214,8 @@ fn add_faults(
     timeout: TimeDelta,
     rng: &mut Rng,
 ) -> Time {
-    let tolerates_absent_node = Conditions::quorum_size(scenario.protocol, voter_count(scenario)) < voter_count(scenario);
+    let tolerates_absent_node =
+        Conditions::quorum_size(scenario.protocol, voter_count(scenario)) < voter_count(scenario);
     let node = pick(rng, &scenario.voters).map_or(Selector::Foremost, |node| Selector::Node(*node));
     let (leave, rejoin) = match rng.below(2) {
         0 => (StepCommand::Crash(vec![node.clone()]), StepCommand::Restart(vec![node])),
