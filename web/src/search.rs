@@ -142,7 +142,13 @@ pub fn search(input: &str) -> Vec<Hit> {
     for protocol in ProtocolName::ALL {
         for built_in in scenarios::embeddable().filter(|built_in| built_in.protocol() == protocol) {
             let group = protocol.presentation().title;
-            add_if_matching(group, built_in.title, &[built_in.aliases, built_in.id, group], Rank::Mention, Target::Scenario(built_in));
+            add_if_matching(
+                group,
+                built_in.title,
+                &[built_in.aliases, built_in.id, group],
+                Rank::Mention,
+                Target::Scenario(built_in),
+            );
         }
     }
     if query.is_empty() {
@@ -155,7 +161,13 @@ pub fn search(input: &str) -> Vec<Hit> {
             keywords.push(&page.source);
         }
         let rank = if is_lesson_on(&lesson, &query) { Rank::Lesson } else { Rank::Mention };
-        add_if_matching(bar::LESSONS, &lesson.file.name, &keywords, rank, Target::Link(lessons::link::fragment(&lesson, 0)));
+        add_if_matching(
+            bar::LESSONS,
+            &lesson.file.name,
+            &keywords,
+            rank,
+            Target::Link(lessons::link::fragment(&lesson, 0)),
+        );
     }
 
     for lesson in lessons::all() {
@@ -163,7 +175,13 @@ pub fn search(input: &str) -> Vec<Hit> {
             let number = index + 1;
             let title = format!("{}, page {number}: {}", lesson.file.name, glossary::plain(&page.question.text));
             let target = Target::Link(format!("{}/{number}", lessons::link::fragment(&lesson, 0)));
-            add_if_matching(bar::QUESTIONS, &title, &[&page.text.text, &page.explanation.text, &page.source], Rank::Mention, target);
+            add_if_matching(
+                bar::QUESTIONS,
+                &title,
+                &[&page.text.text, &page.explanation.text, &page.source],
+                Rank::Mention,
+                target,
+            );
         }
     }
 

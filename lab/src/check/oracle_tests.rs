@@ -156,7 +156,10 @@ fn dropped_entry_violates_durability_unless_disk_lost() {
     let mut after_crash = oracle.clone();
     let mut after_disk_loss = oracle;
     let findings = after_crash.on_crash(NodeId(2), StoredLog::from_image(&disk_image(1, &[1])));
-    assert!(matches!(findings.as_slice(), [(DURABILITY, detail)] if detail.contains("at index 2 in term 1")), "{findings:?}");
+    assert!(
+        matches!(findings.as_slice(), [(DURABILITY, detail)] if detail.contains("at index 2 in term 1")),
+        "{findings:?}"
+    );
 
     after_disk_loss.on_disk_lost(NodeId(2));
     assert_eq!(after_disk_loss.on_crash(NodeId(2), StoredLog::from_image(&disk_image(0, &[]))), []);

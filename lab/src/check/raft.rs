@@ -76,7 +76,8 @@ impl Checks for RaftChecks {
         if let Some(from) = truncate
             && is_leader
         {
-            let detail = format!("{node} removed its own entries starting at index {from} while leading term {}", term.0);
+            let detail =
+                format!("{node} removed its own entries starting at index {from} while leading term {}", term.0);
             self.report(at, Some(node), (LEADER_APPEND_ONLY, detail));
         }
         for entry in append {

@@ -180,7 +180,10 @@ fn missing_committed_entry_violates_leader_completeness() {
         .append_and_sync(NodeId(1), Term(1), LogIndex(1), &[1])
         .append_and_sync(NodeId(2), Term(1), LogIndex(1), &[1])
         .become_leader(NodeId(3), Term(2), &[]);
-    fixture.assert_violates(LEADER_COMPLETENESS, "n3 leads term 2 without c1 #1, which was committed at index 1 in term 1");
+    fixture.assert_violates(
+        LEADER_COMPLETENESS,
+        "n3 leads term 2 without c1 #1, which was committed at index 1 in term 1",
+    );
 }
 
 #[test]
@@ -199,7 +202,8 @@ fn conflicting_applies_violate_state_machine_safety() {
     let mut fixture = Fixture::new();
     fixture.0.on_applied(NOW, NodeId(1), &entry(1, 1));
     fixture.0.on_applied(NOW, NodeId(2), &entry(1, 2));
-    fixture.assert_violates(STATE_MACHINE_SAFETY, "n2 applied c1 #1 (term 2) at index 1, but n1 applied c1 #1 (term 1)");
+    fixture
+        .assert_violates(STATE_MACHINE_SAFETY, "n2 applied c1 #1 (term 2) at index 1, but n1 applied c1 #1 (term 1)");
 }
 
 #[test]
@@ -235,9 +239,10 @@ fn commit_index_must_agree_with_oracle() {
     fixture
         .commit(NodeId(1), LogIndex(2), &[1, 1])
         .assert_violates(COMMIT_IS_DECIDED, "n1 considers index 2 (term 1) committed");
-    fixture
-        .commit(NodeId(3), LogIndex(1), &[2])
-        .assert_violates(COMMIT_IS_DECIDED, "n3 considers index 1 committed with term 2, but the committed entry has term 1");
+    fixture.commit(NodeId(3), LogIndex(1), &[2]).assert_violates(
+        COMMIT_IS_DECIDED,
+        "n3 considers index 1 committed with term 2, but the committed entry has term 1",
+    );
 }
 
 #[test]

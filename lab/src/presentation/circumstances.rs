@@ -25,7 +25,8 @@ pub(super) fn describe_joint_count(evaluation: &Evaluation) -> Option<String> {
     if evaluation.rule == JOINT_RULE
         && let [Number(old_count), Number(old_size), Number(new_count), Number(new_size)] = evaluation.operands[..]
     {
-        let template = "{old_count} of {old_size} in C_old and {new_count} of {new_size} in C_new; each needs a majority";
+        let template =
+            "{old_count} of {old_size} in C_old and {new_count} of {new_size} in C_new; each needs a majority";
         return Some(text!(template, old_count, old_size, new_count, new_size));
     }
     None

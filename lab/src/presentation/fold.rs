@@ -389,7 +389,8 @@ impl NodeView {
 
     fn resynchronize(&mut self, state: &NodeState) {
         if !state.up {
-            self.commit_at_crash = last_committed_on_disk(&state.log, self.known_commit(), &|index| self.term_at(index));
+            self.commit_at_crash =
+                last_committed_on_disk(&state.log, self.known_commit(), &|index| self.term_at(index));
         }
         self.incarnation = state.incarnation;
         self.new_disk = state.new_disk;

@@ -14,9 +14,7 @@ use crate::document::Document;
 use crate::scene::motion::Micros;
 use crate::source::Request;
 use crate::source::captions::Caption;
-use crate::source::targeted_search::{
-    Counterexample, SearchProgress, SearchReply, SearchRequest, witness_url,
-};
+use crate::source::targeted_search::{Counterexample, SearchProgress, SearchReply, SearchRequest, witness_url};
 
 /// The search stops trying new seeds after this many milliseconds.
 const TRYING_TIMEOUT_MS: i32 = 2_500;

@@ -166,9 +166,7 @@ fn rules_of_papers() -> Vec<Rule> {
 /// Each counterexample is a small hand-written run, whose captions name the step that the rule would have stopped.
 #[test]
 fn rules_of_papers_show_minimal_runs() {
-    let rules = rules_of_papers();
-    for index in sweep(0..rules.len() as u64) {
-        let rule = rules[index as usize];
+    for rule in rules_of_papers().into_iter().step_by(sweep::stride()) {
         let name = rule.name();
         let mut page = open_with_rule_off(rule);
         run_search(&mut page, SearchAction::Find, FAST_TIMERS);

@@ -4,12 +4,12 @@ use quorumscope_core::record::Command;
 use quorumscope_core::types::{NodeId, Time};
 use quorumscope_lab::scenario::{Scenario, completions};
 
-use super::{Action, Effect};
 use super::debugger::DebugAction;
 use super::event_list::{ListView, RENDERED_ROWS};
 use super::selection::{Sheet, Views};
 use super::tests::Page;
 use super::zoom::{Gesture, ZoomAction};
+use super::{Action, Effect};
 use crate::document::Document;
 use crate::scenarios;
 use crate::scene::motion::Micros;

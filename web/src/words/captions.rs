@@ -205,6 +205,24 @@ pub fn truncation_without_conflict(node: NodeId, leader: NodeId, sent_at: Time, 
     )
 }
 
+/// Raft: a node restores a snapshot that lacks the client sessions.
+#[must_use]
+pub fn snapshot_without_sessions(node: NodeId, index: LogIndex) -> String {
+    format!("{node} restores a snapshot up to index {index}, which has the values but not the clients' sessions.")
+}
+
+/// Raft: a leader does not follow up a lost InstallSnapshot.
+#[must_use]
+pub fn snapshot_chunk_lost(leader: NodeId, follower: NodeId) -> String {
+    format!("An InstallSnapshot for {follower} is lost. {leader} waits for its reply, and does not ask again.")
+}
+
+/// PBFT: a replica fetches a state that it will not verify.
+#[must_use]
+pub fn unverified_transfer(node: NodeId, sequence: Sequence) -> String {
+    format!("{node} fetches checkpoint {}, and does not compare it with the hash that a quorum has signed.", sequence.0)
+}
+
 /// A node executes the retry of a request that it has executed at `first_index`.
 #[must_use]
 pub fn second_execution(node: NodeId, first_index: LogIndex, retry: &Entry) -> String {

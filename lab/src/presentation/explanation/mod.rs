@@ -16,9 +16,9 @@ pub mod committed;
 mod instance_tests;
 pub mod leader;
 pub mod premises;
+pub mod role;
 #[cfg(test)]
 mod truth_tests;
-pub mod role;
 
 /// Records up to the cursor, newest first.
 pub type Records<'i, 'a> = &'i mut dyn Iterator<Item = &'a Record>;

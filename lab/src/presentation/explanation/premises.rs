@@ -16,7 +16,8 @@ pub fn qualify(reason: &str, reason_rules: &[&str], view: &View, rules_off: &[Ru
     let mut qualified = qualify_by_rules(reason, reason_rules, rules_off);
     if !reason.is_empty() && byzantine_voters(view).is_some_and(|byzantine| byzantine.too_many) {
         let max_faulty = ByzantineQuorum::new(&view.voters, false).max_faulty();
-        qualified += &text!(" In this run, more than f = {max_faulty} replicas lie, so no guarantee holds.", max_faulty);
+        qualified +=
+            &text!(" In this run, more than f = {max_faulty} replicas lie, so no guarantee holds.", max_faulty);
     }
     qualified
 }

@@ -100,7 +100,8 @@ fn debugger_distinguishes_manual_timeouts() {
         }
     }
 
-    let natural_steps = Recording::from_toml("protocol = 'raft'\nnodes = 3\nuntil = '400ms'").steps_with("follower.timeout");
+    let natural_steps =
+        Recording::from_toml("protocol = 'raft'\nnodes = 3\nuntil = '400ms'").steps_with("follower.timeout");
     assert!(natural_steps[0].0.rules.iter().all(|row| !row.values.contains("manually")));
 }
 
@@ -120,7 +121,8 @@ fn joint_counts_show_both_configurations() {
     );
     let mut joint_rules = Vec::new();
     for (step, _) in recording.steps_with("joint.majorities") {
-        for row in step.rules.iter().filter(|row| row.rule.name.ends_with(".majority") && row.values.contains("C_old")) {
+        for row in step.rules.iter().filter(|row| row.rule.name.ends_with(".majority") && row.values.contains("C_old"))
+        {
             let has_minority = ["0 of 3", "1 of 3"].iter().any(|count| row.values.contains(count));
             assert_eq!(row.outcome == Some(RuleOutcome::Failed), has_minority, "{}", row.values);
             joint_rules.push(row.rule.name.as_str());
@@ -222,7 +224,7 @@ fn assert_crash_keeps_knowledge(view: &View, template: &Record) {
 
 #[test]
 fn statements_hold_in_lecture_runs() {
-    for seed in sweep(0..300) {
+    for seed in sweep::seeds(0..300) {
         let mut recording = Recording::new(&lecture_run(seed));
         check_commit_thresholds(&mut recording);
 

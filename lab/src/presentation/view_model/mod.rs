@@ -24,16 +24,16 @@ mod verdict;
 mod vote_tag;
 
 pub use super::present::peer_message_display;
+pub use crate::text::client_name;
 pub use board::{
     Block, Board, Cell, CommitChain, Grid, Heading, NewViewDisplay, PreparedCertificate, Row, Table, Tree, VoteColumn,
     VoteGroup, VoteMark, VoteProgress, board, board_name,
 };
 pub(crate) use board::{is_running, received_from};
-pub use crate::text::client_name;
 pub use conflict::{Conflict, ConflictSide, first_conflict};
 pub use contents::{
-    LogSlot, MessageLabel, NodeLog, NodeSet, RequestStatus, ShownValue, log_tails, message_label,
-    node_sets, request_status,
+    LogSlot, MessageLabel, NodeLog, NodeSet, RequestStatus, ShownValue, log_tails, message_label, node_sets,
+    request_status,
 };
 pub(crate) use contents::{MessageContext, newest_command_holders};
 pub(crate) use entries::truncate_label;

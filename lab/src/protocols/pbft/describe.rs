@@ -219,7 +219,11 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
                     .add_rules(&[Rule::PbftTimerGrows])
                     .set_section("PBFT §4.4"),
                 ViewChangeReason::NewViewMissing(span) => bind!(out, span)
-                    .set_reason(if is_manual_timeout { FIRED_MANUALLY } else { "the new view did not start within {span}" })
+                    .set_reason(if is_manual_timeout {
+                        FIRED_MANUALLY
+                    } else {
+                        "the new view did not start within {span}"
+                    })
                     .set_rationale(TIMER)
                     .add_rules(&[Rule::PbftTimerGrows]),
                 ViewChangeReason::Complaints { complaints } => bind!(out, complaints)

@@ -253,7 +253,11 @@ impl Call {
     fn check_rejection(&self, world: &mut World) {
         if world.is_checking && self.is_rejected && self.is_applied {
             let (client, _) = self.name;
-            let detail = format!("{}'s “{}” was reported as rejected, but was applied", format_client(client), self.operation.operation);
+            let detail = format!(
+                "{}'s “{}” was reported as rejected, but was applied",
+                format_client(client),
+                self.operation.operation
+            );
             world.report_violation(Some(self.node), None, REJECTION_IS_FINAL, detail);
         }
     }

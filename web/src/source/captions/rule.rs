@@ -10,7 +10,8 @@ use quorumscope_core::event::{CommitReason, Event};
 use quorumscope_core::protocol::RuleOutcome;
 use quorumscope_core::protocols::{hotstuff, paxos, pbft, raft};
 use quorumscope_core::quorum::{byzantine_quorum, majority};
-use quorumscope_core::record::{AnyHard, AnyMessage, Body, Record};
+use quorumscope_core::record::{AnyHard, AnyMessage, Body, DropReason, Record};
+use quorumscope_core::replica::KernelEvent;
 use quorumscope_core::rules::{Rule, RuleKind};
 use quorumscope_core::types::{NodeId, Sequence, Term, Time};
 use quorumscope_lab::presentation::step::reasons::describe_waived_rule;
@@ -68,6 +69,9 @@ fn detector_for(rule: Rule) -> Option<Detector> {
         Rule::CommitOwnTermOnly => detect_commit_of_older_term,
         Rule::KeepMatchingSuffix => detect_truncation_without_conflict,
         Rule::ExactlyOnce => detect_second_execution,
+        Rule::SnapshotCarriesSessions => detect_snapshot_without_sessions,
+        Rule::SnapshotRetry => detect_lost_snapshot_chunk,
+        Rule::PbftSnapshotMatchesProof => detect_unverified_transfer,
         Rule::PersistVoteBeforeReply
         | Rule::PersistAppendBeforeReply
         | Rule::PersistBeforeCampaign
@@ -204,6 +208,31 @@ fn detect_second_execution(history: &mut History, position: usize, node: NodeId)
     let retry = log.iter().find(|entry| entry.index == through && entry.kind == EntryKind::Command)?;
     let original = log.iter().find(|entry| (entry.client, entry.number) == (retry.client, retry.number))?;
     if original.index < retry.index { Some(words::second_execution(node, original.index, retry)) } else { None }
+}
+
+fn detect_snapshot_without_sessions(history: &mut History, position: usize, node: NodeId) -> Option<String> {
+    let Event::Raft(raft::Event::SnapshotRestored { index }) = *protocol_event(&history.records[position])? else {
+        return None;
+    };
+    Some(words::snapshot_without_sessions(node, index))
+}
+
+fn detect_lost_snapshot_chunk(history: &mut History, position: usize, _: NodeId) -> Option<String> {
+    let Body::Dropped { message, reason: DropReason::Manual | DropReason::Loss } = history.records[position].body
+    else {
+        return None;
+    };
+    let sent = history.record_by_id(message)?;
+    let Body::Sent { to, message: AnyMessage::Raft(raft::Message::InstallSnapshot(_)), .. } = sent.body else {
+        return None;
+    };
+    Some(words::snapshot_chunk_lost(sent.node?, to))
+}
+
+fn detect_unverified_transfer(history: &mut History, position: usize, node: NodeId) -> Option<String> {
+    let event = protocol_event(&history.records[position])?;
+    let Event::Pbft(pbft::Event::Kernel(KernelEvent::TransferBegan { sequence, .. })) = *event else { return None };
+    Some(words::unverified_transfer(node, sequence))
 }
 
 /// Finds a crash that loses a write, after the node has sent a message without waiting for that write.

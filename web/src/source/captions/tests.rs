@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use super::*;
-use crate::source::targeted_search::{SearchProgress, SearchRequest, Searcher, MAIN_SAFETY_RULES, witness_url};
+use crate::source::targeted_search::{MAIN_SAFETY_RULES, SearchProgress, SearchRequest, Searcher, witness_url};
 
 fn witness_counterexample(rule: Rule) -> Counterexample {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../scenarios");
@@ -89,15 +89,29 @@ fn tmp_listing() {
         let _ = std::panic::catch_unwind(|| {
             let rule = Rule::named(name).unwrap();
             let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../scenarios");
-            let mut scenario = Scenario::from_toml(&std::fs::read_to_string(path.join(witness_url(rule).unwrap())).unwrap()).unwrap();
+            let mut scenario =
+                Scenario::from_toml(&std::fs::read_to_string(path.join(witness_url(rule).unwrap())).unwrap()).unwrap();
             let mut run = Run::new(&scenario).unwrap();
             run.run_to_end();
-            println!("== {name} off: ok={} {:?} {:?}", run.succeeded(), run.error(), run.simulation().violations().iter().take(4).map(|v| (v.at.0 / 1000, &v.property)).collect::<Vec<_>>());
+            println!(
+                "== {name} off: ok={} {:?} {:?}",
+                run.succeeded(),
+                run.error(),
+                run.simulation().violations().iter().take(4).map(|v| (v.at.0 / 1000, &v.property)).collect::<Vec<_>>()
+            );
             let records = run.take_records();
             let mut timeline = Timeline::new();
             timeline.push(records.clone());
             let history = History { records, timeline };
-            let lines: Vec<String> = history.records.iter().filter(|r| r.at.0 < 600_000 && !matches!(r.body, Body::Status(_) | Body::Departed { .. } | Body::Written { .. })).map(|r| format!("{} {}", r.at.0 / 1000, history.describe(r))).collect();
+            let lines: Vec<String> = history
+                .records
+                .iter()
+                .filter(|r| {
+                    r.at.0 < 600_000
+                        && !matches!(r.body, Body::Status(_) | Body::Departed { .. } | Body::Written { .. })
+                })
+                .map(|r| format!("{} {}", r.at.0 / 1000, history.describe(r)))
+                .collect();
             std::fs::write(format!("/tmp/facts/{name}.log"), lines.join("\n")).unwrap();
             scenario.rules_off.clear();
             if rule.kind() == quorumscope_core::rules::RuleKind::Liveness {
@@ -108,7 +122,13 @@ fn tmp_listing() {
             let mut on = Run::new(&scenario).unwrap();
             on.run_to_end();
             let verdict = quorumscope_lab::check::linearizable::check(on.simulation().history(), 1_000_000);
-            println!("   on: ok={} {:?} {:?} {verdict:?} bound={}", on.succeeded(), on.error(), on.simulation().violations(), on.until() >= on.fault_free_period().deadline());
+            println!(
+                "   on: ok={} {:?} {:?} {verdict:?} bound={}",
+                on.succeeded(),
+                on.error(),
+                on.simulation().violations(),
+                on.until() >= on.fault_free_period().deadline()
+            );
             println!("{}", caption_listing(rule));
         });
     }
