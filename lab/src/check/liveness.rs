@@ -117,7 +117,7 @@ impl FaultFreePeriod {
             format!("fault-free since {begins} ms,{leader_text} but no client sent a request by {deadline} ms")
         } else if timely_responses == 0 {
             format!(
-                "fault-free since {begins} ms,{leader_text} but none of {requests} new requests got a response by \
+                "fault-free since {begins} ms,{leader_text} but the new requests ({requests}) got no response by \
                  {deadline} ms"
             )
         } else {
@@ -184,7 +184,7 @@ mod tests {
         for responded_us in [None, Some(4_000_001)] {
             assert!(
                 violation_detail(LEADER, &history_with_one_request(1_000_000, responded_us))
-                    .contains("new requests got a response")
+                    .contains("new requests (1) got no response")
             );
         }
     }

@@ -8,8 +8,8 @@ use quorumscope_lab::presentation::view_model;
 use quorumscope_lab::protocols::Feature;
 use quorumscope_lab::view::{Liveness, NodeView, View};
 
-pub use super::cursor::to_record_time;
-use super::event_list::EventList;
+use super::cursor::to_record_time;
+pub use super::event_list::EventList;
 use super::pair::Side;
 use super::selection::{Selection, Sheet};
 use super::{Effect, Player};

@@ -214,7 +214,7 @@ pub fn snapshot_without_sessions(node: NodeId, index: LogIndex) -> String {
 /// Raft: a leader does not follow up a lost InstallSnapshot.
 #[must_use]
 pub fn snapshot_chunk_lost(leader: NodeId, follower: NodeId) -> String {
-    format!("An InstallSnapshot for {follower} is lost. {leader} waits for its reply, and does not ask again.")
+    format!("{leader} sends {follower} an InstallSnapshot, which is lost. {leader} waits for the reply forever.")
 }
 
 /// PBFT: a replica fetches a state that it will not verify.

@@ -281,5 +281,5 @@ fn write_lost_at_a_crashed_node_is_a_conflict() {
     let (has_banner, view) = final_banner_and_view(&challenge, &link::replay(&challenge, moves).expect("legal moves"));
     let conflict = crate::scene::ring::find_conflict(&view).expect("a conflict");
     assert!(has_banner);
-    assert_eq!(conflict.side_of(quorumscope_core::types::NodeId(1)).map(|side| side.label.as_str()), Some("x=1"));
+    assert_eq!(conflict.side_of(NodeId(1)).map(|side| side.label.as_str()), Some("x=1"));
 }

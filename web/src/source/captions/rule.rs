@@ -10,7 +10,7 @@ use quorumscope_core::event::{CommitReason, Event};
 use quorumscope_core::protocol::RuleOutcome;
 use quorumscope_core::protocols::{hotstuff, paxos, pbft, raft};
 use quorumscope_core::quorum::{byzantine_quorum, majority};
-use quorumscope_core::record::{AnyHard, AnyMessage, Body, DropReason, Record};
+use quorumscope_core::record::{AnyHard, AnyMessage, Body, Record};
 use quorumscope_core::replica::KernelEvent;
 use quorumscope_core::rules::{Rule, RuleKind};
 use quorumscope_core::types::{NodeId, Sequence, Term, Time};
@@ -217,16 +217,14 @@ fn detect_snapshot_without_sessions(history: &mut History, position: usize, node
     Some(words::snapshot_without_sessions(node, index))
 }
 
-fn detect_lost_snapshot_chunk(history: &mut History, position: usize, _: NodeId) -> Option<String> {
-    let Body::Dropped { message, reason: DropReason::Manual | DropReason::Loss } = history.records[position].body
-    else {
-        return None;
-    };
-    let sent = history.record_by_id(message)?;
+fn detect_lost_snapshot_chunk(history: &mut History, position: usize, node: NodeId) -> Option<String> {
+    let sent = &history.records[position];
     let Body::Sent { to, message: AnyMessage::Raft(raft::Message::InstallSnapshot(_)), .. } = sent.body else {
         return None;
     };
-    Some(words::snapshot_chunk_lost(sent.node?, to))
+    let drops_chunk = |record: &Record| matches!(record.body, Body::Dropped { message, .. } if message == sent.id);
+    let is_lost = history.records[position..].iter().any(drops_chunk);
+    if is_lost { Some(words::snapshot_chunk_lost(node, to)) } else { None }
 }
 
 fn detect_unverified_transfer(history: &mut History, position: usize, node: NodeId) -> Option<String> {
@@ -241,10 +239,12 @@ fn detect_announced_write_lost(history: &mut History, position: usize, node: Nod
     let pending_writes = &history.view_before(position).nodes.get(&node)?.writing;
     let first_lost = pending_writes.iter().map(|write| write.write_id).find(|write_id| Some(*write_id) > survived)?;
 
-    let own_records = history.records[..position].iter().filter(|record| record.node == Some(node));
+    let own_records = || history.records[..position].iter().filter(|record| record.node == Some(node));
     let begins_lost_write =
-        |record: &Record| matches!(&record.body, Body::WriteBegan(write) if write.write_id == first_lost);
-    for record in own_records.skip_while(|record| !begins_lost_write(record)) {
+        |record: &&Record| matches!(&record.body, Body::WriteBegan(write) if write.write_id == first_lost);
+    // A step records its messages before its write.
+    let writing_step = own_records().find(begins_lost_write)?.cause;
+    for record in own_records().skip_while(|record| record.cause != writing_step) {
         if let Body::Sent { message, after: None, .. } = &record.body {
             return Some(words::announced_write_lost(node, &peer_message_display(message).name));
         }
