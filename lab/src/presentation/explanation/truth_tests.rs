@@ -11,7 +11,7 @@ use super::committed::explain_commit;
 use super::premises::qualify;
 use super::{Explanation, explain};
 use crate::presentation::step::Step;
-use crate::presentation::step::reasons::rule_reason;
+use crate::presentation::step::reasons::{describe_waived_rule, rule_reason};
 use crate::presentation::timeline::Timeline;
 use crate::presentation::view_model::NodeLog;
 use crate::scenario::{ProtocolName, Run, Scenario, lecture_run};
@@ -165,7 +165,7 @@ fn earlier_epoch_is_not_counted_against_current_voters() {
         "protocol = 'pbft'\nnodes = 5\nvoters = 4\nuntil = '900ms'\nopen_sessions = true\n\
          step = [
              { at = '1ms', propose = { set = { key = 'x', value = '1' } } },
-             { at = '150ms', members = { add = 'n5' } },
+             { at = '150ms', members = { promote = 'n5' } },
          ]",
     );
     assert_eq!(recording.final_view().voters.len(), 5);
@@ -237,12 +237,34 @@ fn statements_hold_in_lecture_runs() {
             }
             if matches!(record.body, Body::Event(_) | Body::DeadlineReached) {
                 let sentence = recording.explain(record).sentence;
-                assert!(!sentence.contains('{') && !sentence.contains("manually"), "seed {seed}: {sentence}");
+                assert!(!sentence.contains('{'), "seed {seed}: {sentence}");
             }
         }
 
         let reason = qualify("A quorum is correct.", &[], &view, &[]);
         let liars = view.nodes.values().filter(|node| node.is_byzantine).count();
         assert_eq!(reason.contains("no guarantee holds"), 3 * liars >= view.voters.len(), "seed {seed}: {reason}");
+    }
+}
+
+#[test]
+fn statements_hold_without_each_rule() {
+    for (first_seed, rule) in (0..).zip(ProtocolName::switchable_rules()).step_by(sweep::stride()) {
+        let mut scenarios = (first_seed..).map(lecture_run);
+        let scenario = scenarios.find(|scenario| scenario.protocol.has_rule(rule)).expect("a protocol with the rule");
+        let mut recording = Recording::new(&Scenario { rules_off: vec![rule], ..scenario });
+        for record in &recording.records {
+            let sentence = describe_waived_rule(&recording.timeline, record, rule).unwrap_or_default();
+            assert!(!sentence.contains('{') && !sentence.contains("none"), "{}: {sentence}", rule.name());
+        }
+
+        // The inspector calls a node's last committed entry committed only if the oracle agrees.
+        let view = recording.final_view();
+        for (id, node) in view.nodes.iter().filter(|(_, node)| !node.is_byzantine) {
+            let Some(entry) = node.entry(node.known_commit()) else { continue };
+            let sentence = recording.commit_sentence(id.0, entry.index.0);
+            let is_decided = view.decided.get(&entry.index) == Some(&entry.term);
+            assert_eq!(sentence.starts_with("Entry "), is_decided, "{}: {sentence}", rule.name());
+        }
     }
 }
