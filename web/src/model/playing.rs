@@ -17,7 +17,7 @@ pub(super) const SIMULATE_AHEAD: Micros = Micros(1_500_000.0);
 /// The time that is simulated after a scenario's last step, in which a cluster replaces its leader and catches up.
 pub(super) const SETTLING_TIME: TimeDelta = TimeDelta::from_millis(1_500);
 /// The longest part of a scenario that is simulated before the cursor gets there.
-pub(super) const MAX_SIMULATED_SCRIPT: Micros = Micros(15_000_000.0);
+pub(super) const MAX_SIMULATED_SCRIPT: Micros = Micros(30_000_000.0);
 /// A run opens this long before its key moment, in milliseconds of playback at its default speed.
 pub(super) const OPENING_LEAD_MS: f64 = 900.0;
 /// How long to play before a mark, in milliseconds of real time. An election takes about this long to watch.
