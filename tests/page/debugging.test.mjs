@@ -20,7 +20,7 @@ onScreens([DESKTOP, TOUCH], () => {
     await expect(field).toBeFocused();
     await page.getByTestId("event-messages").check();
     await field.fill("vote request");
-    await expect(count).toHaveText(/\d found$/);
+    await expect(count).toHaveText(/\d found; searched up to /);
     await expect(page.getByTestId("hit")).not.toHaveCount(0);
     await lab.press("Shift+Enter");
     await lab.until(({ seconds }) => seconds < 1.2);

@@ -264,7 +264,7 @@ fn statements_hold_without_each_rule() {
             let Some(entry) = node.entry(node.known_commit()) else { continue };
             let sentence = recording.commit_sentence(id.0, entry.index.0);
             let is_decided = view.decided.get(&entry.index) == Some(&entry.term);
-            assert_eq!(sentence.starts_with("Entry "), is_decided, "{}: {sentence}", rule.name());
+            assert_eq!(sentence.contains(" treats entry "), !is_decided, "{}: {sentence}", rule.name());
         }
     }
 }
