@@ -20,7 +20,7 @@ onScreens([DESKTOP, TOUCH], () => {
     await expect(field).toBeFocused();
     await page.getByTestId("event-messages").check();
     await field.fill("vote request");
-    await expect(count).toHaveText(/\d found$/);
+    await expect(count).toHaveText(/\d found; searched up to /);
     await expect(page.getByTestId("hit")).not.toHaveCount(0);
     await lab.press("Shift+Enter");
     await lab.until(({ seconds }) => seconds < 1.2);
@@ -32,7 +32,7 @@ onScreens([DESKTOP, TOUCH], () => {
     await expect(count).toHaveText(`${number - 1} of ${total}`);
     await lab.checkScreen("hit");
     await field.fill("n1 nothing of the kind");
-    await expect(count).toHaveText("Nothing found");
+    await expect(count).toHaveText(/^Nothing found; searched up to /);
     expect(await axe(page)).toEqual([]);
   });
 });

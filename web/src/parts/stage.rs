@@ -342,9 +342,9 @@ fn ring_legend((view, has_recent_loss, details): &(Shared<View>, bool, Details))
 }
 
 fn render_legend(LegendProps { view, has_recent_loss, is_ring }: &LegendProps, details: Details) -> Html {
-    /// The most terms in the legend. Further terms are identified by their numbers alone.
-    const MAX_TERMS: usize = 4;
-    let terms = table::legend_terms(view, if details.terms { MAX_TERMS } else { 0 });
+    /// The most terms that are each labelled in full.
+    const MAX_FULL_LABELS: usize = 4;
+    let terms = if details.terms { table::legend_terms(view, MAX_FULL_LABELS) } else { Vec::new() };
     let mut symbols = Vec::new();
     if *is_ring && details.timers && view.nodes.values().any(|node| node.status.timer.is_some()) {
         symbols.push((Shape::path("M0-10A10 10 0 1 1-8.700-5", stroke(MUTED, 4.5)), words::TIMER));
@@ -367,8 +367,8 @@ fn render_legend(LegendProps { view, has_recent_loss, is_ring }: &LegendProps, d
 
     html! {
         <ul class="legend" aria-label={words::LEGEND}>
-            { for terms.iter().map(|term| html! {
-                <li class="term" data-hue={ring::hue_in(view, *term).to_string()}><i class="swatch"></i>{ words::term_name(view, *term) }</li>
+            { for terms.iter().map(|(term, label)| html! {
+                <li class="term" data-hue={ring::hue_in(view, *term).to_string()}><i class="swatch"></i>{ label }</li>
             }) }
             { for symbols.into_iter().map(|(shape, label)| html! { <li>{ legend_icon(&[shape]) }{ label }</li> }) }
         </ul>

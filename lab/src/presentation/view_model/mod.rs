@@ -29,12 +29,13 @@ mod vote_tag;
 
 pub use super::present::peer_message_display;
 pub use crate::protocols::pbft::tally::status_tally as pbft_status_tally;
+pub use crate::text::client_name;
 pub(crate) use board::is_running;
 pub use board::{Block, Board, Cell, CommitChain, Heading, Row, Table, Tree, VoteProgress, board, board_name};
 pub use conflict::{Conflict, ConflictSide, first_conflict};
 pub use contents::{
-    LogSlot, MessageLabel, NodeLog, NodeSet, RequestStatus, ShownValue, client_name, log_tails, message_label,
-    node_sets, request_status,
+    LogSlot, MessageLabel, NodeLog, NodeSet, RequestStatus, ShownValue, log_tails, message_label, node_sets,
+    request_status,
 };
 pub(crate) use contents::{MessageContext, newest_command_holders, request_label};
 pub(crate) use entries::truncate_label;
