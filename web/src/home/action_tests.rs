@@ -5,6 +5,7 @@ use quorumscope_core::types::NodeId;
 use quorumscope_figure::draw::cluster::{ClusterPicture, Highlights};
 use quorumscope_figure::draw::traffic::TrafficFrame;
 use quorumscope_figure::shape::{Geometry, Shape, legibility_faults};
+use quorumscope_lab::presentation::narration::Topic;
 use quorumscope_lab::presentation::view_model;
 use quorumscope_lab::view::{Liveness, View};
 
@@ -83,6 +84,15 @@ fn primary_proposes_two_real_requests() {
         assert!(shown.contains("told n4||y=4|") && shown.contains("told n2, n3||x=3|"), "{size:?}: {shown}");
         assert_eq!(legibility_faults(&nodes, size, &[]), [""; 0], "{size:?}");
     }
+}
+
+#[test]
+fn captions_name_the_two_requests_of_the_picture() {
+    let mut page = open_home_page(PBFT);
+    page.inject(Fault::AddByzantine);
+    play_until(&mut page, |page| page.narration().contains("n2 and n3 got x=3, but n4 got y=4."));
+    play_until(&mut page, |page| page.narration().contains("The lie fails: only x=3 has"));
+    assert!(has_equivocation(&page.home().view));
 }
 
 #[test]
@@ -170,6 +180,12 @@ fn server_that_is_left_behind_gets_a_snapshot() {
                 messages.any(|message| view_model::message_display(&message.content).snapshot.is_some())
             };
             waited_ms += play_until(&mut page, |page| carries_snapshot(page) && shows_state(page));
+            assert_eq!(
+                page.model.run().narration.caption.topic,
+                Some(Topic::SnapshotTransfer),
+                "{case}: {}",
+                page.narration()
+            );
 
             let old_base = page.home().view.nodes[&node].base.index;
             waited_ms += play_until(&mut page, |page| page.home().view.nodes[&node].base.index > old_base);

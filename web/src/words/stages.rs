@@ -4,9 +4,7 @@
 pub mod stage {
     use std::collections::BTreeSet;
 
-    use quorumscope_core::types::{NodeId, Term};
-    use quorumscope_lab::presentation::view_model;
-    use quorumscope_lab::view::View;
+    use quorumscope_core::types::NodeId;
 
     /// Accessible name of the legend.
     pub const LEGEND: &str = "What the shapes mean";
@@ -20,12 +18,6 @@ pub mod stage {
     pub const LOST: &str = "lost";
     /// Legend label for the outline of a held message.
     pub const HELD: &str = "held";
-
-    /// A term's or view's name.
-    #[must_use]
-    pub fn term_name(view: &View, term: Term) -> String {
-        view_model::term_label(view.protocol_name(), view.epoch_of(term), term)
-    }
 
     /// The notice that a value has been committed.
     #[must_use]

@@ -40,6 +40,9 @@ const CRASH_FAULTS: &[Fault] = &[Fault::CrashLeader, Fault::Partition, Fault::Le
 const BFT_FAULTS: &[Fault] =
     &[Fault::CrashLeader, Fault::Partition, Fault::LeaveBehind, Fault::Byzantine(1), Fault::Byzantine(2)];
 
+/// The ways in which a Byzantine node shows two faces. The first screen uses the first.
+const LIES: [Attack; 2] = [Attack::Equivocate, Attack::Twins];
+
 /// Generates a run with one fault, which ends soon after the cluster has recovered. Consecutive seeds cycle through the
 /// protocols. Two Byzantine nodes may be more than the cluster tolerates, so a run may violate a safety property.
 ///
@@ -71,7 +74,8 @@ pub fn lecture_run(seed: u64) -> Scenario {
             scenario.steps.push(Step::new(fault_at, StepCommand::Restart(vec![last_node])));
         }
         Fault::Byzantine(count) => {
-            let attacks = vec![Attack::Twins.name().into(), Attack::FalseReply.name().into()];
+            let lie = LIES[rng.below(LIES.len() as u64) as usize];
+            let attacks = vec![lie.name().into(), Attack::FalseReply.name().into()];
             let command = StepCommand::Byzantine { nodes: first_nodes(count), attacks, against: vec![last_node] };
             scenario.steps.push(Step::new(fault_at, command));
         }
