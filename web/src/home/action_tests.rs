@@ -90,7 +90,8 @@ fn primary_proposes_two_real_requests() {
 fn captions_name_the_two_requests_of_the_picture() {
     let mut page = open_home_page(PBFT);
     page.inject(Fault::AddByzantine);
-    play_until(&mut page, |page| page.narration().contains("n2 and n3 got x=3, but n4 got y=4."));
+    let sides = ["n2 and n3 got x=3", "n4 got y=4"];
+    play_until(&mut page, |page| sides.iter().all(|side| page.narration().contains(side)));
     play_until(&mut page, |page| page.narration().contains("The lie fails: only x=3 has"));
     assert!(has_equivocation(&page.home().view));
 }

@@ -78,9 +78,22 @@ impl ClusterPicture {
     /// Places the labels of `view`. `weakened` means that quorums are one vote too small.
     #[must_use]
     pub fn new(view: &View, layout: Layout, details: Details, weakened: bool) -> Self {
+        let picture = Self::arranged(view, layout, details, weakened, details.entries);
+        // The table of a new view is the subject while it lasts, so the logs make way for it in a small picture.
+        if details.entries && picture.tallies.lacks_table {
+            let without_logs = Self::arranged(view, picture.layout.clone(), details, weakened, false);
+            if !without_logs.tallies.lacks_table {
+                return without_logs;
+            }
+        }
+        picture
+    }
+
+    /// Like [`new`](Self::new). The labels end with the nodes' logs only if `has_logs` is true.
+    fn arranged(view: &View, layout: Layout, details: Details, weakened: bool, has_logs: bool) -> Self {
         let shapes = ring::nodes(view, &layout);
         let fixed_space = fixed_occupancy(&shapes, &layout, details);
-        let logs = details.entries.then(|| LogTailRows::new(view, details));
+        let logs = has_logs.then(|| LogTailRows::new(view, details));
         let stale = details.stale_read(view);
         let place_labels = |has_notes: bool, has_requests: bool| {
             let mut occupancy = fixed_space.clone();
@@ -107,10 +120,10 @@ impl ClusterPicture {
         }
 
         let PlacedLabels { labels, requests, mut occupancy } = placed;
-        let faces = faces::draw(view, &layout, details, &mut occupancy);
         let violation = violation::draw(view, &layout, details, stale.as_ref(), &mut occupancy);
         let sets =
             if details.quorums { node_set::draw(view, &layout, details, &mut occupancy) } else { Layers::default() };
+        let faces = faces::draw(view, &layout, details, &mut occupancy);
         let mut boxes: Vec<Bounds> = labels.iter().filter_map(|label| label.bounds).collect();
         let failures = failure::draw(view, &layout, &boxes, &mut occupancy);
         let tallies = NodeTallies::new(view, &layout, details, weakened, &mut occupancy);

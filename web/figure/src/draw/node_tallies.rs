@@ -64,6 +64,8 @@ const OUTSIDE_COST: f64 = 1.2;
 pub(super) struct NodeTallies {
     /// The space of each tally and table.
     pub boxes: Vec<Bounds>,
+    /// Whether the table of a new view has found no space.
+    pub lacks_table: bool,
     stems: Vec<Shape>,
     shapes: Vec<Shape>,
     tallies: Vec<PlacedTally>,
@@ -88,10 +90,11 @@ impl NodeTallies {
         // The tables go first, because they are larger. A table replaces the tally of its primary.
         let mut tallies = Vec::new();
         for (node, _) in layout.nodes() {
-            if let Some(table) = view_model::new_view_table(view, node)
-                && placed.place_table(node, &table, layout, occupancy)
-            {
-                continue;
+            if let Some(table) = view_model::new_view_table(view, node) {
+                if placed.place_table(node, &table, layout, occupancy) {
+                    continue;
+                }
+                placed.lacks_table = true;
             }
             if let Some(tally) = view_model::tally(view, node, None, weakened) {
                 tallies.push((node, tally));
