@@ -4,7 +4,7 @@ use quorumscope_core::record::Endpoint;
 use quorumscope_core::types::NodeId;
 use quorumscope_figure::draw::cluster::{ClusterPicture, Highlights};
 use quorumscope_figure::draw::traffic::TrafficFrame;
-use quorumscope_figure::shape::{Geometry, Shape, legibility_faults};
+use quorumscope_figure::shape::{Geometry, Selection, Shape, legibility_faults};
 use quorumscope_lab::presentation::narration::Topic;
 use quorumscope_lab::presentation::view_model;
 use quorumscope_lab::view::{Liveness, View};
@@ -153,6 +153,33 @@ fn false_reply_looks_false_and_true_reply_does_not() {
         }
     }
     assert!(was_drawn);
+}
+
+#[test]
+fn history_ends_with_the_transfer_while_the_state_travels() {
+    let mut page = open_home_page(PBFT);
+    page.inject(Fault::LeaveBehind);
+    play_until(&mut page, |page| page.narration().contains("fetches the state"));
+    play_until(&mut page, |page| {
+        let latest = page.model.run().narration.episodes.last().expect("the transfer is listed");
+        assert_eq!(latest.topic, Topic::SnapshotTransfer, "{}", latest.text);
+        page.narration().contains("installed the state")
+    });
+}
+
+#[test]
+fn new_view_is_named_on_its_way_to_a_running_replica() {
+    let mut page = open_home_page(PBFT);
+    page.inject(Fault::CrashLeader);
+    let is_named = |shape: &Shape| texts(shape.children()).contains("New-view");
+    play_until(&mut page, |page| page.narration().contains("became primary"));
+    play_until(&mut page, |page| draw_frame(page, PICTURE_SIZES[0])[1].iter().any(is_named));
+
+    let [_, messages] = draw_frame(&page, PICTURE_SIZES[0]);
+    let selection = messages.iter().find(|shape| is_named(shape)).and_then(|shape| shape.interaction.as_ref()?.selects);
+    let Some(Selection::Message(record, copy)) = selection else { panic!("a label selects its message") };
+    let message = page.home().view.messages.get(&(record, copy)).expect("the message is in flight");
+    assert_ne!(message.to, Endpoint::Node(NodeId(1)));
 }
 
 #[test]

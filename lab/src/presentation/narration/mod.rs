@@ -273,6 +273,16 @@ impl Narrator {
             return;
         }
 
+        // A replica that is fetching a checkpoint may also get batches that the checkpoint covers.
+        let covers_batch = |step: &Observation| {
+            step.kind == Kind::SnapshotSent
+                && step.nodes == observation.nodes
+                && step.slot.number >= observation.slot.number
+        };
+        if kind == Kind::CaughtUp && self.related_episodes().any(covers_batch) {
+            return;
+        }
+
         // Each snapshot transfer is an episode of its own, however many nodes need the same snapshot.
         let is_shared = !matches!(kind.topic(), Topic::SnapshotTransfer | Topic::CatchUp);
         let is_same_step =

@@ -8,7 +8,9 @@ use core::cell::RefCell;
 use std::rc::Rc;
 
 use quorumscope_core::internal::small_sort;
+use quorumscope_core::record::Endpoint;
 use quorumscope_lab::presentation::view_model::{Glyph, MessageKind};
+use quorumscope_lab::view::{Liveness, View};
 
 use super::card::{Card, CardForm, CardPainter};
 use crate::scene::bundle::{Bundle, MessageKey};
@@ -109,7 +111,7 @@ impl LabelPlan<'_> {
         if time < past_frame.time {
             past_frame.bundles.clear();
         }
-        let candidates = ranked_candidates(bundles, &past_frame.bundles);
+        let candidates = ranked_candidates(self.painter.view, bundles, &past_frame.bundles);
         past_frame.time = time;
         past_frame.bundles.clear();
 
@@ -178,7 +180,7 @@ impl LabelPlan<'_> {
 }
 
 /// Returns the bundles that have a name, the most informative first.
-fn ranked_candidates(bundles: &[MovingBundle<'_>], past_bundles: &[PastBundle]) -> Vec<Candidate> {
+fn ranked_candidates(view: &View, bundles: &[MovingBundle<'_>], past_bundles: &[PastBundle]) -> Vec<Candidate> {
     let mut candidates = Vec::new();
     for (index, moving) in bundles.iter().enumerate() {
         if moving.bundle.is_routine() {
@@ -190,6 +192,8 @@ fn ranked_candidates(bundles: &[MovingBundle<'_>], past_bundles: &[PastBundle]) 
 
         let rank = if moving.selected.is_some() {
             0
+        } else if !had_label && is_receiver_crashed(view, moving.bundle) {
+            6
         } else if is_decisive(moving.bundle) {
             if had_label { 1 } else { 2 }
         } else if had_label {
@@ -203,6 +207,12 @@ fn ranked_candidates(bundles: &[MovingBundle<'_>], past_bundles: &[PastBundle]) 
     }
     small_sort::sort(&mut candidates, |first, second| first.rank < second.rank);
     candidates
+}
+
+/// Whether the receiver has crashed. The name of a broadcast belongs on a copy that will arrive.
+fn is_receiver_crashed(view: &View, bundle: &Bundle) -> bool {
+    let Endpoint::Node(receiver) = bundle.to else { return false };
+    view.nodes.get(&receiver).is_some_and(|node| node.liveness == Liveness::Crashed)
 }
 
 /// Whether the messages are rare and change the course of the run, so that other labels must make way for them.
