@@ -17,7 +17,7 @@ test("a write commits without input, and one key press brings a new leader", asy
   await page.getByTestId("crash-leader").press("Enter");
   await page.locator(`[data-node=${old}][data-status=crashed]`).waitFor();
   await page.locator(LEADER).waitFor();
-  await page.getByRole("button", { name: `${old}, crashed` }).press("Enter");
+  await page.getByRole("button", { name: `${old}, crashed`, exact: true }).press("Enter");
   await page.locator(`[data-node=${old}][data-status=up]`).waitFor();
   await page.getByTestId("play").press("Enter");
   expect(await axe(page)).toEqual([]);
