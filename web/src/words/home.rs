@@ -32,7 +32,7 @@ pub const NEXT_STEPS: &str = "Next steps";
 pub const LINKS: [(&str, &str, &str); 4] = [
     ("#learn", "Learn", "how it works, step by step"),
     ("#challenges", "Challenges", "be the network, or the traitor"),
-    ("#laboratory", "Laboratory", "inspect and edit this run"),
+    ("#laboratory", "Laboratory", "inspect and edit a run"),
     ("docs/explanation/raft.html", "How Raft works", "an article with live figures"),
 ];
 
