@@ -393,7 +393,7 @@ impl App {
     }
 
     fn notify(&mut self, text: String, is_error: bool) {
-        self.model.player_mut().notice = Some(Notice { text, is_error: is_error, offers_undo: false });
+        self.model.player_mut().notice = Some(Notice { text, is_error, offers_undo: false });
     }
 
     /// Requests the next frame during playback, one at a time.

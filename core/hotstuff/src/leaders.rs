@@ -10,8 +10,7 @@
 //! * A leader is *silent* if its last view ended with a TC, and nothing has arrived from it since that view began. Any
 //!   message ends this, and a running replica sends a vote or a timeout to every other in each rotation.
 //! * A leader is *slow* if several rounds of [probes](quorumscope_bft::probe) in a row say so. Probing starts only
-//! after
-//!   some views have taken much longer than usual, so a healthy cluster keeps linear message complexity.
+//!   after some views have taken much longer than usual, so a healthy cluster keeps linear message complexity.
 //!
 //! Large blocks also delay replies and views. A reply that follows a large block does not count against its sender. If
 //! the timer expires while blocks are large, a padded round tells the pacemaker how long such a block may take.
