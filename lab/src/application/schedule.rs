@@ -83,10 +83,12 @@ pub(super) fn encoding_generator<S: StateMachine<Command: Debug>>(
 
 /// Generates the scenario of `seed`, without commands. An error explains why the test is invalid.
 pub(super) fn fault_scenario(name: &str, options: &Options, seed: u64) -> Result<Scenario, String> {
-    let nodes = options.nodes.unwrap_or(if options.protocol.is_bft() { 4 } else { 3 });
+    let smallest_fault_tolerant_size = if options.protocol.is_bft() { 4 } else { 3 };
+    let nodes = options.nodes.unwrap_or(smallest_fault_tolerant_size);
     if !(1..=MAX_NODES).contains(&nodes) {
         return Err(format!("the number of nodes must be from 1 to {MAX_NODES}, but is {nodes}"));
     }
+
     let plan = fault_plan();
     let mut scenario = generate(options.protocol, nodes, seed, &plan, SHORTEST_RUN, &options.rules_off);
     scenario.name = format!("{name}, seed {seed}");
@@ -123,22 +125,30 @@ pub(super) fn plan_upgrade(
     let mut rng = Rng::new(scenario.seed, UPGRADE_RNG_STREAM);
     let mut plan = UpgradePlan { requests: Vec::new(), restarts: Vec::new() };
 
-    let mut at = time_at_percent(scenario, RESTART_PERCENT.start);
-    let interval = TimeDelta((time_at_percent(scenario, RESTART_PERCENT.end) - at).0 / scenario.nodes.len() as u64);
-    let mut nodes = scenario.nodes.clone();
-    while !nodes.is_empty() {
-        at = at + interval;
-        let node = nodes.swap_remove(rng.below(nodes.len() as u64) as usize);
-        plan.restarts.push((node, at));
+    // Restart the nodes in random order, at equal intervals within the restart period.
+    let first_instant = time_at_percent(scenario, RESTART_PERCENT.start);
+    let last_instant = time_at_percent(scenario, RESTART_PERCENT.end);
+    let TimeDelta(period_micros) = last_instant - first_instant;
+    let interval = TimeDelta(period_micros / scenario.nodes.len() as u64);
+
+    let mut restart_at = first_instant;
+    let mut remaining_nodes = scenario.nodes.clone();
+    while !remaining_nodes.is_empty() {
+        restart_at = restart_at + interval;
+        let index = rng.below(remaining_nodes.len() as u64) as usize;
+        plan.restarts.push((remaining_nodes.swap_remove(index), restart_at));
     }
 
+    // Pair each request with a command that the old version understands.
     for request in generate_requests(scenario, count, generate_new, LAST_UPGRADE_COMMAND_PERCENT)? {
-        plan.requests.push((request, generate_old(&mut rng)?));
+        let old_command = generate_old(&mut rng)?;
+        plan.requests.push((request, old_command));
     }
     plan.requests.sort_by_key(|(request, _)| request.at);
     Ok(plan)
 }
 
+/// Generates `count` requests from random clients, at random times in the first `last_percent` of the scenario.
 fn generate_requests(
     scenario: &Scenario,
     count: u32,
@@ -148,10 +158,12 @@ fn generate_requests(
     let seed = scenario.seed;
     let mut command_rng = Rng::new(seed, COMMAND_RNG_STREAM);
     let mut timing_rng = Rng::new(seed, TIMING_RNG_STREAM);
+
     let mut requests = Vec::new();
     for _ in 0..count {
         let command = generate(&mut command_rng).map_err(|error| format!("with seed {seed}, {error}"))?;
-        let at = Time(timing_rng.below(time_at_percent(scenario, last_percent).0));
+        let Time(end_micros) = time_at_percent(scenario, last_percent);
+        let at = Time(timing_rng.below(end_micros));
         let client = ClientId(1 + timing_rng.below(scenario.clients.len() as u64));
         requests.push(Request { at, client, command });
     }
@@ -174,6 +186,7 @@ fn fault_plan() -> FaultPlan {
         reads: [None; 4],
         ..Profile::Light.plan()
     };
+
     let settings = &mut plan.settings;
     settings.raft.config.snapshots.threshold = SNAPSHOT_THRESHOLD;
     settings.raft.config.snapshots.chunk_bytes = CHUNK_BYTES;
@@ -181,7 +194,8 @@ fn fault_plan() -> FaultPlan {
     settings.pbft.chunk_bytes = CHUNK_BYTES;
     settings.hotstuff.chunk_bytes = CHUNK_BYTES;
     settings.hybrid.bft.chunk_bytes = CHUNK_BYTES;
-    // As on a native node.
+
+    // Replicas complain after a timeout, as they do on a native node.
     settings.pbft.complain_on_timeout = true;
     settings.hybrid.bft.complain_on_timeout = true;
     plan

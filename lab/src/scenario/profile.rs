@@ -264,7 +264,7 @@ impl FaultPlan {
     #[must_use]
     pub fn scaled_to(mut self, profile: raft::Profile) -> Self {
         let pace = Pace(profile);
-        self.settings.for_each(|settings| settings.pace(pace));
+        self.settings.for_each(|settings| settings.scale_timeouts(pace));
         Self {
             think: pace.range(self.think),
             client_timeout: pace.scale(self.client_timeout),

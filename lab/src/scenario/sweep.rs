@@ -61,16 +61,16 @@ pub(crate) struct SustainedSettings {
 /// The settings of one protocol, as a sweep uses them.
 pub(crate) trait Explore {
     /// Adapts the default settings to a fault profile.
-    fn tune(&mut self, profile: Profile);
+    fn adapt_to_profile(&mut self, profile: Profile);
 
     /// Adapts the timeouts to another network.
-    fn pace(&mut self, pace: Pace);
+    fn scale_timeouts(&mut self, pace: Pace);
 
     /// Adapts the default settings to a run with sustained load.
-    fn sustain(&mut self, settings: SustainedSettings);
+    fn adapt_to_sustained_load(&mut self, settings: SustainedSettings);
 
     /// Applies the choices of one seed.
-    fn vary(&mut self, _plan: &FaultPlan, _variation: &Variation, _voters: &[NodeId]) {}
+    fn apply_variation(&mut self, _plan: &FaultPlan, _variation: &Variation, _voters: &[NodeId]) {}
 
     /// Whether these settings allow reads under a lease.
     fn has_leases(&self) -> bool {
@@ -171,7 +171,7 @@ impl Profile {
     /// The protocol settings for this profile.
     pub(crate) fn settings(self) -> Settings {
         let mut settings = Settings::default();
-        settings.for_each(|settings| settings.tune(self));
+        settings.for_each(|settings| settings.adapt_to_profile(self));
         settings
     }
 }

@@ -21,6 +21,9 @@ pub(crate) const VISIBLE_OPERATIONS: usize = 1_024;
 /// The first RNG stream id for clients. The offset keeps their streams distinct from all others.
 const CLIENT_RNG_STREAM: u64 = 1 << 32;
 
+/// The value of `next_operation_stamp` while no workload operation is scheduled.
+const NOT_SCHEDULED: u64 = 0;
+
 /// An operation of a simulated client.
 #[derive(Clone, Debug)]
 pub(crate) struct SimOperation {
@@ -40,7 +43,8 @@ pub(crate) struct SimOperation {
 pub(crate) struct SimClient {
     pub(crate) setup: ClientSetup,
     pub(crate) rng: Rng,
-    /// Its clock is global time. Its ID differs from `setup.id` once it has closed a session (see `session_ids`).
+    /// The session and its retries, timed by the simulation's global clock. The session's client ID differs from
+    /// `setup.id` once the client has closed a session (see `session_ids`).
     pub(crate) session: Client<SimOperation>,
     /// The record of the client's last action. It is recorded as the cause of the next timeout or operation.
     pub(crate) last_action: Option<RecordId>,
@@ -48,8 +52,9 @@ pub(crate) struct SimClient {
     pub(crate) remaining_operations: u32,
     /// The number of workload operations issued since the client last closed a session.
     pub(crate) session_operations: u32,
-    /// The queue stamp of the event that starts the next workload operation; 0 if none is scheduled.
-    pub(crate) think_stamp: u64,
+    /// Identifies the event that starts the next workload operation, by the stamp that the event queue gave it. An
+    /// event with another stamp is obsolete. The value is `NOT_SCHEDULED` if there is no such event.
+    pub(crate) next_operation_stamp: u64,
     /// Recent operations, for display.
     pub(crate) view: ClientView,
     /// The latest version or revision of each key, as learned from responses.
@@ -73,7 +78,7 @@ impl SimClient {
             last_action: None,
             remaining_operations: setup.workload.map_or(0, |workload| workload.operations),
             session_operations: 0,
-            think_stamp: 0,
+            next_operation_stamp: NOT_SCHEDULED,
             view: ClientView::default(),
             versions: LiteMap::new(),
             setup,
@@ -88,7 +93,8 @@ impl SimClient {
 
     /// Whether an operation of the workload is scheduled, queued or awaited.
     pub(crate) fn is_workload_busy(&self) -> bool {
-        self.think_stamp != 0 || self.session.tags().any(|operation| operation.from_workload)
+        let is_scheduled = self.next_operation_stamp != NOT_SCHEDULED;
+        is_scheduled || self.session.tags().any(|operation| operation.from_workload)
     }
 
     /// The displayed operation with this number, if it is recent.
@@ -107,11 +113,13 @@ pub(crate) fn record_reply(operation: &mut OperationView, reply: ReplyView) {
 
 /// Records a sent request for display.
 pub(crate) fn record_request(view: &mut ClientView, request: OperationView) {
+    // A retry updates the operation that is already displayed.
     if let Some(existing) = view.operations.iter_mut().rfind(|operation| operation.number == request.number) {
         existing.attempts = request.attempts;
         existing.to = request.to;
         return;
     }
+
     if view.operations.len() >= VISIBLE_OPERATIONS {
         view.operations.remove(0);
     }

@@ -324,7 +324,7 @@ impl<P: SimProtocol> World<P> {
             return;
         }
         let think_time = client.rng.duration(workload.think);
-        client.think_stamp = self.queue.push(self.now + think_time, Event::Think { client: event_index(index) });
+        client.next_operation_stamp = self.queue.push(self.now + think_time, Event::Think { client: event_index(index) });
     }
 
     /// Issues the workload's next operation when the think time has elapsed.
@@ -336,7 +336,7 @@ impl<P: SimProtocol> World<P> {
             return;
         }
         client.remaining_operations -= 1;
-        client.think_stamp = 0;
+        client.next_operation_stamp = 0;
 
         let operation = match write_in_turn {
             Some(write) => write.into(),

@@ -481,7 +481,7 @@ where
             }
             Event::Driver | Event::Pings => true,
             Event::Think { client } => {
-                self.clients.get(client as usize).is_some_and(|client| client.think_stamp == due.stamp)
+                self.clients.get(client as usize).is_some_and(|client| client.next_operation_stamp == due.stamp)
             }
         }
     }

@@ -54,18 +54,13 @@ struct Member<'a> {
 pub fn what_if(analysis: &Analysis, at: Timestamp) -> Result<String, WhatIfError> {
     let cursor = at.min(analysis.end).max(analysis.begin);
     let change = LeaderChange::find_at(analysis, cursor);
-    if let Some(change) = &change {
-        let last_instant = change.ended.until.unwrap_or(cursor).saturating_sub(1).max(change.ended.from);
-        let (members, mut notes) = voters_at(analysis, last_instant, Some(change.ended.leader))?;
-        let node_name =
-            |lane| members.iter().position(|member| member.lane == lane).map(|index| format!("n{}", index + 1));
-        if let Some((steps, sentence)) = change.replay_steps(node_name, members.len()) {
-            let start = StartingPoint { at: last_instant, leadership: Some(change.ended), replays_fault: true };
-            notes.push(sentence);
-            return Ok(write_scenario(analysis, &start, members, notes, &steps));
-        }
+    if let Some(change) = &change
+        && let Some(scenario) = replay_leader_change(analysis, change, cursor)?
+    {
+        return Ok(scenario);
     }
 
+    // There is no leader change to replay, so start from the state at the cursor.
     let (members, mut notes) = voters_at(analysis, cursor, None)?;
     let leadership = analysis
         .leaders
@@ -79,6 +74,30 @@ pub fn what_if(analysis: &Analysis, at: Timestamp) -> Result<String, WhatIfError
     let start = StartingPoint { at: cursor, leadership, replays_fault: false };
     notes.push(fault_note);
     Ok(write_scenario(analysis, &start, members, notes, ""))
+}
+
+/// Returns a scenario that starts just before `change` and replays its cause, or `None` if that cannot be replayed.
+fn replay_leader_change(
+    analysis: &Analysis,
+    change: &LeaderChange<'_>,
+    cursor: Timestamp,
+) -> Result<Option<String>, WhatIfError> {
+    // Start at the last instant at which the old leader still led.
+    let leadership_end = change.ended.until.unwrap_or(cursor);
+    let last_instant = leadership_end.saturating_sub(1).max(change.ended.from);
+    let (members, mut notes) = voters_at(analysis, last_instant, Some(change.ended.leader))?;
+
+    let node_name = |lane: LaneId| {
+        let index = members.iter().position(|member| member.lane == lane)?;
+        Some(format!("n{}", index + 1))
+    };
+    let Some((steps, replay_note)) = change.replay_steps(node_name, members.len()) else {
+        return Ok(None);
+    };
+
+    let start = StartingPoint { at: last_instant, leadership: Some(change.ended), replays_fault: true };
+    notes.push(replay_note);
+    Ok(Some(write_scenario(analysis, &start, members, notes, &steps)))
 }
 
 /// The starting point of a scenario.
@@ -114,8 +133,8 @@ fn voters_at(
 
     let mut notes = Vec::new();
     if !non_voters.is_empty() {
-        notes
-            .push(format!("Omitted because they were not voters at that time: {}.", truncated(&non_voters.join(", "))));
+        let names = truncated(&non_voters.join(", "));
+        notes.push(format!("Omitted because they were not voters at that time: {names}."));
     }
     Ok((members, notes))
 }
@@ -136,26 +155,10 @@ fn write_scenario(
     let nodes = || (1..).zip(&members);
     let mut toml = format!("protocol = \"raft\"\nnodes = {}\nuntil = \"10s\"\n", members.len());
     let has_entries = write_logs(&mut toml, &members);
-    let highest_term = members.iter().filter_map(|member| member.term).max().unwrap_or(0);
-    for (node, member) in nodes() {
-        let min_term = if has_entries { 1 } else { 0 };
-        let term = member.term.unwrap_or(highest_term).max(min_term);
-        let note = match member.term {
-            None => " # unknown in the input",
-            Some(stated_term) if stated_term != term => " # 0 in the input, but entries need a term",
-            Some(_) => "",
-        };
-        let _ = writeln!(toml, "\n[node.n{node}]\nterm = {term}{note}");
-    }
+    write_terms(&mut toml, &members, has_entries);
 
-    let names: Vec<_> = nodes()
-        .filter(|(node, member)| member.name != format!("n{node}"))
-        .map(|(node, member)| format!("n{node} is {}", member.name))
-        .collect();
-    let names = if names.is_empty() { String::new() } else { format!(": {}", names.join(", ")) };
-    let start_time =
-        time::format(analysis.axis, if start.replays_fault { start.at.saturating_add(1) } else { start.at });
-    let mut description = vec![format!("A simulated Raft cluster continues from {start_time}{names}.")];
+    // The first steps crash the members that were down, and make the leader campaign.
+    let mut description = vec![describe_start(analysis, start, &members)];
     for (node, _) in nodes().filter(|(_, member)| member.is_down()) {
         let _ = writeln!(toml, "\n[[step]]\nat = \"0s\"\ncrash = \"n{node}\"");
         description.push(format!("n{node} is down."));
@@ -175,6 +178,37 @@ fn write_scenario(
     format!(
         "name = \"What if\"\nabout = {description}\n{toml}{steps}\n[[expect]]\nalways = true\ninvariant = \"any\"\n"
     )
+}
+
+/// Writes each node's term. A member whose term is unknown gets the highest known term.
+fn write_terms(toml: &mut String, members: &[Member<'_>], has_entries: bool) {
+    let highest_term = members.iter().filter_map(|member| member.term).max().unwrap_or(0);
+    for (node, member) in (1..).zip(members) {
+        let min_term = if has_entries { 1 } else { 0 };
+        let term = member.term.unwrap_or(highest_term).max(min_term);
+        let note = match member.term {
+            None => " # unknown in the input",
+            Some(stated_term) if stated_term != term => " # 0 in the input, but entries need a term",
+            Some(_) => "",
+        };
+        let _ = writeln!(toml, "\n[node.n{node}]\nterm = {term}{note}");
+    }
+}
+
+/// Returns the first sentence of the description, which gives the start time and the members' original names.
+fn describe_start(analysis: &Analysis, start: &StartingPoint<'_>, members: &[Member<'_>]) -> String {
+    let mut renamings = Vec::new();
+    for (node, member) in (1..).zip(members) {
+        if member.name != format!("n{node}") {
+            renamings.push(format!("n{node} is {}", member.name));
+        }
+    }
+    let names = if renamings.is_empty() { String::new() } else { format!(": {}", renamings.join(", ")) };
+
+    // A replay starts one instant before the leadership ended, but the description names the end itself.
+    let displayed_time = if start.replays_fault { start.at.saturating_add(1) } else { start.at };
+    let start_time = time::format(analysis.axis, displayed_time);
+    format!("A simulated Raft cluster continues from {start_time}{names}.")
 }
 
 /// Takes the log lengths from the leader's matchIndex, which only a leader keeps up to date.
@@ -233,6 +267,7 @@ fn member_at<'a>(analysis: &Analysis, lane: LaneId, name: &'a str, at: Timestamp
     let latest_number = |name: &str| latest_value(name)?.parse::<u64>().ok();
     let past_role_spans = || role_spans().filter(|span| span.from <= at);
     let term = latest_number("term").or_else(|| past_role_spans().rev().find_map(|span| span.term));
+
     Some(Member {
         lane,
         name,
@@ -261,6 +296,8 @@ fn write_logs(toml: &mut String, members: &[Member<'_>]) -> bool {
         };
         return false;
     };
+
+    // To fit in `MAX_ENTRIES`, first omit entries that all logs share, then scale down the remainder.
     let omitted_count = shortest.min(longest.saturating_sub(MAX_ENTRIES));
     let scale = (longest - omitted_count).div_ceil(MAX_ENTRIES);
     *toml += "\n# The terms of the entries are unknown, so all have term 1.\n";
@@ -271,9 +308,11 @@ fn write_logs(toml: &mut String, members: &[Member<'_>]) -> bool {
     if scale > 1 {
         let _ = writeln!(toml, "# One entry represents {scale} entries of the input.");
     }
+
     *toml += "[logs]\n";
     for (node, member) in (1..).zip(members) {
-        let entries = (member.log_length.unwrap_or(shortest) - omitted_count).div_ceil(scale);
+        let log_length = member.log_length.unwrap_or(shortest);
+        let entries = (log_length - omitted_count).div_ceil(scale);
         let note = if member.log_length.is_none() { " # length unknown in the input" } else { "" };
         if entries > 0 {
             let _ = writeln!(toml, "n{node} = \"{}\"{note}", "1 ".repeat(entries as usize).trim_end());

@@ -27,16 +27,18 @@ impl<R: Rules> Rounds<R> {
                 continue;
             }
 
+            // Append the batch's entries to the log.
             let sequence = link.sequence();
             let previous_index = self.kernel.log.last_index();
             let entry_count = self.kernel.append(link.batch(), link.origin(), self.kernel.log_time);
-            if !out.check(entry_count == link.entry_count(), "an executed batch appends the expected number of entries")
-            {
+            let has_expected_count = entry_count == link.entry_count();
+            if !out.check(has_expected_count, "an executed batch appends the expected number of entries") {
                 return;
             }
             self.committed = sequence;
             self.execute_membership_change(&link, out);
 
+            // Record the execution, which counts towards the next snapshot.
             let last = self.kernel.log.last_index();
             self.snapshots.count_batch(sequence, link.batch().bytes(), self.stable_sequence());
             let execution = Execution { sequence, last, hash: link.hash() };

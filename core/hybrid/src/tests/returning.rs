@@ -105,6 +105,8 @@ fn requests_complete_across_switches_and_returns() {
         let mut cluster = short_dwell_cluster(4, seed);
         cluster.submit_to_first_voter(1, &[1]);
         cluster.run_millis(30);
+
+        // In each era, keep submitting requests until the cluster has returned from PBFT.
         let mut number = 1;
         for era in eras.clone() {
             switch_to_pbft(&mut cluster, era);
@@ -215,7 +217,10 @@ fn return_survives_one_crash_at_any_step() {
         // Crash during the return.
         cluster.process_events(event_count);
         let acknowledged = cluster.accepted_replies();
-        cluster.restart(1 + (event_count / 8 % 4) as u32);
+        let crashed_node = 1 + (event_count / 8 % 4) as u32;
+        cluster.restart(crashed_node);
+
+        // The return still completes, and loses no acknowledged request.
         let is_done =
             cluster.run_until(20_000, |cluster| all_in_instance(cluster, rounds_instance(1)) && cluster.all_done());
         assert!(is_done, "after {event_count}: {:?}", current_instances(&cluster));
@@ -245,6 +250,8 @@ fn return_survives_full_cluster_crash() {
         for node in 1..=4 {
             cluster.restart(node);
         }
+
+        // The return still completes, and loses no acknowledged request.
         let is_done =
             cluster.run_until(20_000, |cluster| all_in_instance(cluster, rounds_instance(1)) && cluster.all_done());
         assert!(is_done, "after {event_count}: {:?}", current_instances(&cluster));
@@ -301,12 +308,14 @@ fn memory_and_store_stay_bounded_across_eras() {
         stored_sizes.push(postcard::to_allocvec(hard).expect("a hard state").len());
     }
 
+    // The hard state does not grow, and the PBFT instances are gone.
     let smallest = stored_sizes.iter().min().expect("six sizes");
     let largest = stored_sizes.iter().max().expect("six sizes");
     assert!(largest - smallest < 64, "{stored_sizes:?}");
     assert!(cluster.nodes.values().all(|node| node.protocol().bft.is_none() && node.protocol().opening.is_none()));
     assert!(cluster.nodes.values().all(|node| node.protocol().next_deadline().is_some()));
 
+    // A message from a distant era needs no signature checks.
     let message = Message::Later { era: u64::MAX, message: Box::new(Message::InPhase(Default::default())) };
     let mut claims = Vec::new();
     Hybrid::claims(cluster.replica(1), node_id(1), &message, &mut claims);

@@ -128,10 +128,9 @@ fn chunks_are_pipelined_and_sent_once() {
     let mut fixture = SlowLinkCluster::with_defaults();
     fixture.run_idle(8);
     assert_eq!(fixture.restored_snapshots().len(), 1);
-    assert_eq!(
-        fixture.cluster.count_sent(|body| matches!(body, Body::Chunk { offset: 1..9, .. })),
-        CHUNKS_PER_SNAPSHOT - 2
-    );
+
+    let is_inner_chunk = |body: &Body| matches!(body, Body::Chunk { offset: 1..9, .. });
+    assert_eq!(fixture.cluster.count_sent(is_inner_chunk), CHUNKS_PER_SNAPSHOT - 2);
 }
 
 #[test]
@@ -158,6 +157,7 @@ fn catch_up_survives_lost_messages() {
         let mut rng = Rng::new(seed, 0);
         for _ in 0..300 {
             fixture.run_idle(1);
+            // Lose a quarter of the messages in flight.
             fixture.link.retain(|_| rng.below(4) > 0);
         }
         assert_eq!(fixture.lag(), 0, "seed {seed}");
@@ -305,6 +305,7 @@ fn second_export_at_same_index_replaces_first() {
 
     let mut meta = fixture.cluster.nodes[0].snapshot().unwrap().meta.clone();
     for data in ["a", "b"] {
+        // Each export has the same index, but a digest that differs from the previous one.
         meta.digest.0 ^= 1;
         let body = Body::Chunk { meta: Box::new(meta.clone()), total: 1 << 40, offset: 0, data: data.into() };
         let message =
@@ -316,20 +317,29 @@ fn second_export_at_same_index_replaces_first() {
 
 #[test]
 fn only_leader_that_can_export_retains_log() {
-    for (id, has_failed, retains_log) in [(1, false, true), (1, true, false), (2, false, false)] {
-        let mut cluster = SlowLinkCluster::with_defaults().cluster;
-        let spool = OnDiskSpool::default();
-        spool.0.file().has_failed = has_failed;
+    let leader = 1;
+    let follower = 2;
+    let failed_spool = OnDiskSpool::default();
+    failed_spool.0.file().has_failed = true;
+
+    assert!(retains_log_after_fetch(leader, &OnDiskSpool::default()));
+    assert!(!retains_log_after_fetch(leader, &failed_spool));
+    assert!(!retains_log_after_fetch(follower, &OnDiskSpool::default()));
+}
+
+/// Whether node `id`, whose state is on disk, retains its log for n3 after n3 has asked it for a snapshot.
+fn retains_log_after_fetch(id: u32, spool: &OnDiskSpool) -> bool {
+    let mut cluster = SlowLinkCluster::with_defaults().cluster;
+    cluster.nodes[id as usize - 1].act(|node, _| {
+        node.set_spool(Arc::new(spool.clone()));
 
         // A snapshot without data is the marker of a state on disk.
-        cluster.nodes[id as usize - 1].act(|node, _| {
-            node.set_spool(Arc::new(spool.clone()));
-            Arc::make_mut(node.catch_up.snapshot.as_mut().unwrap()).data = Vec::new().into();
-        });
+        let snapshot = node.catch_up.snapshot.as_mut().unwrap();
+        Arc::make_mut(snapshot).data = Vec::new().into();
+    });
 
-        let body = Body::Fetch { snapshot: LogIndex::ZERO, offset: 0 };
-        let message = Message { ballot: cluster.node(1).promised(), chosen: LogIndex::ZERO, body };
-        cluster.step(id, Input::Receive { from: NodeId(3), message });
-        assert_eq!(!cluster.node(id).catch_up_positions().is_empty(), retains_log, "n{id}, failed: {has_failed}");
-    }
+    let body = Body::Fetch { snapshot: LogIndex::ZERO, offset: 0 };
+    let message = Message { ballot: cluster.node(1).promised(), chosen: LogIndex::ZERO, body };
+    cluster.step(id, Input::Receive { from: NodeId(3), message });
+    !cluster.node(id).catch_up_positions().is_empty()
 }

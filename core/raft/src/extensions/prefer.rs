@@ -59,22 +59,25 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         if self.config.leader_zones.is_empty() {
             return;
         }
-        let better = self.preferred_voter(now);
-        let waits = self.on(Rule::HandOverInCalm);
-        let required = self.timeouts(STABLE_TIMEOUTS);
+        let preferred_voter = self.preferred_voter(now);
+        let requires_stability = self.on(Rule::HandOverInCalm);
+        let stable_period = self.timeouts(STABLE_TIMEOUTS);
         let Role::Leader(leader) = &mut self.role else { return };
-        let successor = if leader.extensions.transfer.is_none() { better } else { None };
+
+        // The stable period restarts whenever no voter is ready or a transfer is in progress.
+        let successor = if leader.extensions.transfer.is_none() { preferred_voter } else { None };
         let Some((zone, to)) = successor else {
             leader.extensions.stable_since = now.mono;
             return;
         };
         let stable_for = now.mono - leader.extensions.stable_since;
-        if stable_for < required && waits {
+        if stable_for < stable_period && requires_stability {
             return;
         }
+
         leader.extensions.stable_since = now.mono;
-        let own = self.zone_of(self.id);
-        out.note(|| Event::LeadershipPreferred { to, zone, own, calm: stable_for });
+        let own_zone = self.zone_of(self.id);
+        out.note(|| Event::LeadershipPreferred { to, zone, own: own_zone, calm: stable_for });
         // No caller waits for the result. A rejection is reported as an event.
         let _ = self.begin_transfer(now, to, out);
         self.record_transfer_attempt(now, to, self.hard.current_term.next());
@@ -110,6 +113,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         if attempt.term != self.hard.current_term {
             return;
         }
+
         let led_for = now.mono - attempt.at;
         if led_for >= attempt.backoff {
             self.extensions.transfer_attempts.swap_remove(position);
@@ -130,7 +134,8 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
 
     /// The duration of `count` maximum election timeouts.
     pub(crate) fn timeouts(&self, count: u64) -> TimeDelta {
-        TimeDelta(self.config.election_timeout.1.0.saturating_mul(count))
+        let (_, TimeDelta(max_timeout_micros)) = self.config.election_timeout;
+        TimeDelta(max_timeout_micros.saturating_mul(count))
     }
 
     /// Returns the index of `node`'s zone in `leader_zones`, or `None` if it is not listed.
@@ -143,21 +148,27 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
     fn preferred_voter(&self, now: Now) -> Option<(u32, NodeId)> {
         let Role::Leader(leader) = &self.role else { return None };
         let members = self.membership();
-        let looks = self.on(Rule::HandOverInCalm);
+        let requires_stability = self.on(Rule::HandOverInCalm);
+
         // Do not transfer during joint consensus or before the first commit of this term.
-        let settled = !members.is_joint() && self.log.term_at(self.commit_index) == Some(self.hard.current_term);
-        if looks && !settled {
+        let is_settled = !members.is_joint() && self.log.term_at(self.commit_index) == Some(self.hard.current_term);
+        if requires_stability && !is_settled {
             return None;
         }
-        let own = self.zone_of(self.id).unwrap_or(u32::MAX);
+
+        let (min_election_timeout, _) = self.config.election_timeout;
         let followers = leader.progress.iter().take(leader.followers());
-        let ready = followers.filter(|progress| {
-            let heard =
-                now.mono - leader.extensions.rounds.last_contact(progress.node) < self.config.election_timeout.0;
-            let is_ready = heard && self.is_nearly_caught_up(progress) && !self.is_backing_off(now, progress.node);
-            members.is_voter(progress.node) && (is_ready || !looks)
+        let ready_voters = followers.filter(|progress| {
+            let silent_for = now.mono - leader.extensions.rounds.last_contact(progress.node);
+            let is_responsive = silent_for < min_election_timeout;
+            let is_ready =
+                is_responsive && self.is_nearly_caught_up(progress) && !self.is_backing_off(now, progress.node);
+            members.is_voter(progress.node) && (is_ready || !requires_stability)
         });
-        let ranked = ready.filter_map(|progress| Some((self.zone_of(progress.node)?, progress.node)));
-        ranked.filter(|(zone, _)| *zone < own).min()
+
+        // A lower zone index is more preferred, and a node without a zone ranks last.
+        let own_zone = self.zone_of(self.id).unwrap_or(u32::MAX);
+        let candidates = ready_voters.filter_map(|progress| Some((self.zone_of(progress.node)?, progress.node)));
+        candidates.filter(|(zone, _)| *zone < own_zone).min()
     }
 }

@@ -31,7 +31,7 @@ pub use region::GlobalConfig;
 pub use voters::is_allowed_before_acceptance;
 
 use crate::agent::{MAX_MESSAGE_BYTES, Runtime};
-use crate::cluster::{ClusterRejection, Command, Health, LocalView};
+use crate::cluster::{Assignment, ClusterRejection, Command, Health, LocalView};
 use crate::detector::{Detector, Verdict};
 use crate::join::JoinRequest;
 use crate::rules::{Rule, Rules};
@@ -182,6 +182,7 @@ impl AgentHost {
         self.maintain_region(now, out);
         self.renew_lease(now, out);
 
+        // Normally only the log promotes a standby. With that rule off, the local detector's suspicion suffices.
         let suspected_nodes =
             if self.config.rules.on(Rule::DecideByLog) { Vec::new() } else { self.suspected_nodes.clone() };
         let (copies, mut cx) = self.context(now, out);
@@ -259,8 +260,10 @@ impl AgentHost {
         }
     }
 
+    /// Sends the probes that are due, and reports and gossips the verdicts of the detector.
     fn detect_failures(&mut self, now: MonoTime, out: &mut Vec<Effect>) {
         self.detector.tick(now, |to, probe| out.push(Effect::Send(to, Message::Probe(probe))));
+
         let verdicts: Vec<Verdict> = self.detector.verdicts().collect();
         for verdict in &verdicts {
             if !self.suspected_nodes.contains(&verdict.node) {
@@ -276,6 +279,7 @@ impl AgentHost {
             }
         }
         self.suspected_nodes = verdicts.iter().map(|verdict| verdict.node).collect();
+
         self.gossip
             .tick(now, &self.gossip_peers, |to, verdicts| out.push(Effect::Send(to, Message::Rumours(verdicts))));
     }
@@ -292,6 +296,7 @@ impl AgentHost {
         if now < self.next_renewal || self.group_client.is_in_flight(topic) {
             return;
         }
+
         self.next_renewal = now + self.config.timing.renewal_interval();
         match (self.registration, &self.config.application) {
             (Registration::Starting, _) if self.is_region_silent(now) => {}
@@ -306,6 +311,7 @@ impl AgentHost {
         }
     }
 
+    /// Handles the response to `Join` or `Up`. `response` is `None` if it could not be decoded.
     fn on_registration(
         &mut self,
         now: MonoTime,
@@ -327,8 +333,11 @@ impl AgentHost {
         self.renew_lease_now(now, out);
     }
 
+    /// Handles the result of a view read that this node sent at `sent_at`.
     fn on_view(&mut self, now: MonoTime, sent_at: MonoTime, mut view: LocalView, out: &mut Vec<Effect>) {
         self.forward_view(now, &mut view, out);
+
+        // A node that has left or was declared down must not continue as the same process.
         if view.left {
             out.push(Effect::Note(Event::Rejected(ClusterRejection::Left(self.config.id))));
             self.detector.watch(now, &[], &[]);
@@ -339,6 +348,26 @@ impl AgentHost {
             return self.become_new_process(now, Registration::Starting);
         }
 
+        self.update_lease_from_view(now, sent_at, &view, out);
+
+        // The view determines which nodes this node probes and gossips with.
+        self.detector.watch(now, &view.watched, &view.peers);
+        self.gossip_peers = if view.topology == Topology::Gossip { view.peers } else { Vec::new() };
+
+        self.forward_data_tasks(now, &view.data_tasks, out);
+
+        // After an upgrade, tell the cluster group that this node supports a newer scheduler.
+        let is_report_outdated = view.reported_version.is_some_and(|version| version < self.supported_version);
+        if is_report_outdated && !view.quarantined {
+            let report = Command::SupportsVersion(self.config.id, self.supported_version);
+            self.group_client.send_command(now, Topic::Version, &report, out);
+        }
+
+        self.apply_assignments(now, view.assignments, out);
+    }
+
+    /// Extends the lease if the node is up. A suspected node tries to refute the suspicion instead.
+    fn update_lease_from_view(&mut self, now: MonoTime, sent_at: MonoTime, view: &LocalView, out: &mut Vec<Effect>) {
         match view.health {
             // Start the lease at the send time. The response may be delayed, and the leader can only assume that the
             // read happened after the request was sent.
@@ -347,39 +376,26 @@ impl AgentHost {
             }
             Health::Up => self.lease_end = now + self.config.timing.lease,
             Health::Suspect(suspicion, _) if !view.quarantined && !self.is_region_silent(now) => {
-                self.group_client.send_command(
-                    now,
-                    Topic::Registration,
-                    &Command::Refute(self.config.id, suspicion),
-                    out,
-                );
+                let refutation = Command::Refute(self.config.id, suspicion);
+                self.group_client.send_command(now, Topic::Registration, &refutation, out);
             }
             Health::Suspect(..) | Health::Down => {}
         }
         self.had_lease = now < self.lease_end;
+    }
 
-        self.detector.watch(now, &view.watched, &view.peers);
-        self.gossip_peers = if view.topology == Topology::Gossip { view.peers } else { Vec::new() };
-        self.forward_data_tasks(now, &view.data_tasks, out);
-        if view.reported_version.is_some_and(|reported_version| reported_version < self.supported_version)
-            && !view.quarantined
-        {
-            self.group_client.send_command(
-                now,
-                Topic::Version,
-                &Command::SupportsVersion(self.config.id, self.supported_version),
-                out,
-            );
-        }
-
+    /// Keeps or creates a copy for each assignment, and drops all other copies.
+    fn apply_assignments(&mut self, now: MonoTime, assignments: Vec<Assignment>, out: &mut Vec<Effect>) {
         let (copies, mut cx) = self.context(now, out);
         let mut old_copies = core::mem::take(copies);
-        for assignment in view.assignments {
+        for assignment in assignments {
             let agent = assignment.agent;
             let mut copy = old_copies.remove(&agent).unwrap_or_else(|| AgentCopy::new(assignment.clone()));
             copy.assign(assignment, &mut cx);
             copies.insert(agent, copy);
         }
+
+        // The copies that remain in `old_copies` are no longer assigned, so cancel their requests.
         cx.group_client.cancel(
             |topic| matches!(topic, Topic::History(agent) | Topic::Report(agent) if old_copies.contains_key(&agent)),
         );
@@ -396,6 +412,7 @@ impl AgentHost {
         self.next_renewal = now;
     }
 
+    /// Borrows the copies separately from the rest of the node, which their handlers receive as a context.
     fn context<'a>(
         &'a mut self,
         now: MonoTime,

@@ -92,10 +92,12 @@ impl Process {
         let rules = config.rules;
         let initial_cluster_voters = config.cluster_voters.clone();
         let initial_data_voters = config.data_voters.clone();
+        let host = AgentHost::start(config, start, now).with_disk_id(disk);
+
         let mut process = Self {
             id,
             rules,
-            host: level.configure_host(AgentHost::start(config, start, now).with_disk_id(disk)),
+            host: level.configure_host(host),
             initial_cluster_voters,
             initial_data_voters,
             voters: Vec::new(),
@@ -113,14 +115,14 @@ impl Process {
 
     /// Sets the latest scheduler version that this node supports. Used to simulate older builds.
     #[must_use]
-    pub fn with_scheduler(mut self, version: Version) -> Self {
+    pub fn with_scheduler_version(mut self, version: Version) -> Self {
         self.host.supported_version = version;
         self
     }
 
     /// Returns the agent host.
     #[must_use]
-    pub fn node(&self) -> &AgentHost {
+    pub fn agent_host(&self) -> &AgentHost {
         &self.host
     }
 
@@ -134,10 +136,14 @@ impl Process {
     #[must_use]
     pub fn next_deadline(&self) -> MonoTime {
         if self.host.wants_turn() {
+            // A deadline in the past makes the caller step the process immediately.
             return MonoTime(0);
         }
         let next_tick = self.host.next_tick();
-        self.calls.next_retry().map_or(next_tick, |next_retry| next_retry.min(next_tick))
+        match self.calls.next_retry() {
+            Some(next_retry) => next_retry.min(next_tick),
+            None => next_tick,
+        }
     }
 
     /// Handles one input, and all packets that this node then sends to itself.
@@ -162,6 +168,7 @@ impl Process {
             Input::Time => self.on_time(cx),
         }
 
+        // An effect may send a loopback packet, and a packet may cause further effects.
         while !self.effects.is_empty() || !self.loopback_packets.is_empty() {
             for effect in core::mem::take(&mut self.effects) {
                 self.on_effect(effect, cx);
@@ -181,7 +188,9 @@ impl Process {
             self.deliver_messages(cx);
             self.probe_successors(cx);
         }
+
         self.retry_calls(cx);
+
         if now >= self.next_sweep {
             self.next_sweep = now + SWEEP_INTERVAL;
             self.calls.remove_stale_callers(now);
@@ -214,11 +223,13 @@ impl Process {
             Effect::Send(to, message) => self.send(to, Packet::Node(message), cx),
             Effect::Submit(_, request) if self.must_drop_request(&request, cx) => {}
             Effect::Submit(to, request) if cx.platform.origin(to) != Origin::Home => {
-                self.send(self.border.next_hop(to, cx.platform), Packet::GroupRequest(request), cx);
+                let next_hop = self.border.next_hop(to, cx.platform);
+                self.send(next_hop, Packet::GroupRequest(request), cx);
             }
             // Prefer the leader known to the local replica over the host's guess.
             Effect::Submit(leader_hint, request) => {
-                self.send(cx.leader(request.group).unwrap_or(leader_hint), Packet::GroupRequest(request), cx)
+                let leader = cx.leader(request.group).unwrap_or(leader_hint);
+                self.send(leader, Packet::GroupRequest(request), cx);
             }
             Effect::Reply(client, number, reply) => self.reply((client, number), reply, cx),
             Effect::Note(event) => cx.out.push(Output::Note(event)),

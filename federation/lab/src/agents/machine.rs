@@ -102,7 +102,7 @@ impl SimHost {
 
     /// Returns the running process's `AgentHost`.
     pub fn node(&self) -> Option<&AgentHost> {
-        self.process.as_deref().map(Process::node)
+        self.process.as_deref().map(Process::agent_host)
     }
 
     /// Kills the process. Returns whether one was running.

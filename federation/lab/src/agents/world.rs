@@ -269,7 +269,7 @@ impl World {
             self.start_replica(id, group, seed);
         }
         let process = Process::start(config, self.level_of(id), identity, now, &self.platform(id));
-        self.machines[id.0 as usize - 1].process = Some(Box::new(process.with_scheduler(self.scheduler_version(id))));
+        self.machines[id.0 as usize - 1].process = Some(Box::new(process.with_scheduler_version(self.scheduler_version(id))));
         self.sim.wake_now(id);
     }
 
@@ -314,9 +314,9 @@ impl World {
             None => host_step.on_wake(),
         }
 
-        self.checker.borrow_mut().on_node_stepped(id, process.node());
+        self.checker.borrow_mut().on_node_stepped(id, process.agent_host());
         let machine = &mut self.machines[id.0 as usize - 1];
-        let identity = process.node().process();
+        let identity = process.agent_host().process();
         machine.process = Some(process);
         if let Some(deadline) = machine.deadline() {
             self.sim.schedule_wake(id, deadline.max(timers_resume));

@@ -120,7 +120,7 @@ impl LocalNode<'_> {
 
     /// This node's agent host.
     pub(crate) fn agent_host(&self) -> &AgentHost {
-        self.driver.process.node()
+        self.driver.process.agent_host()
     }
 
     /// The local replica of the cluster group's state. `None` unless this node is a voter.

@@ -24,7 +24,7 @@ const REQUIRED_COVERAGE: RequiredCoverage = [
 
 impl Explore for Settings {
     /// Short timeouts give many views per run. Small chunks make a lagging replica's snapshot span several messages.
-    fn tune(&mut self, profile: Profile) {
+    fn adapt_to_profile(&mut self, profile: Profile) {
         self.view_timeout = TimeDelta::from_millis(200);
         self.max_view_timeout = TimeDelta::from_millis(1_600);
         self.max_batch_requests = 4;
@@ -41,19 +41,19 @@ impl Explore for Settings {
         self.tolerance.jump = TimeDelta::from_secs(600);
     }
 
-    fn pace(&mut self, pace: Pace) {
+    fn scale_timeouts(&mut self, pace: Pace) {
         self.view_timeout = pace.scale(self.view_timeout);
         self.max_view_timeout = pace.scale(self.max_view_timeout);
     }
 
-    fn vary(&mut self, plan: &FaultPlan, variation: &Variation, _voters: &[NodeId]) {
+    fn apply_variation(&mut self, plan: &FaultPlan, variation: &Variation, _voters: &[NodeId]) {
         if plan.varied && variation.limits == Limits::Bytes {
             self.checkpoint_bytes = 4_096;
             self.pool.reply_bytes = 4_096;
         }
     }
 
-    fn sustain(&mut self, settings: SustainedSettings) {
+    fn adapt_to_sustained_load(&mut self, settings: SustainedSettings) {
         (self.view_timeout, self.max_view_timeout) = settings.timeout;
         self.fetch_retry = settings.retry;
         self.checkpoint_interval = settings.snapshot_interval;

@@ -27,23 +27,23 @@ const REQUIRED_COVERAGE: RequiredCoverage = [
 
 impl Explore for Settings {
     /// Shortens the timers so that replicas can detect a threat, switch to PBFT and switch back within 30 s.
-    fn tune(&mut self, profile: Profile) {
-        self.bft.tune(profile);
+    fn adapt_to_profile(&mut self, profile: Profile) {
+        self.bft.adapt_to_profile(profile);
         self.threat.window = TimeDelta::from_secs(5);
         self.threat.dwell = TimeDelta::from_secs(2);
         self.threat.longest_dwell = TimeDelta::from_secs(8);
     }
 
-    fn pace(&mut self, pace: Pace) {
-        self.bft.pace(pace);
+    fn scale_timeouts(&mut self, pace: Pace) {
+        self.bft.scale_timeouts(pace);
     }
 
-    fn sustain(&mut self, settings: SustainedSettings) {
-        self.bft.sustain(settings);
+    fn adapt_to_sustained_load(&mut self, settings: SustainedSettings) {
+        self.bft.adapt_to_sustained_load(settings);
     }
 
-    fn vary(&mut self, plan: &FaultPlan, variation: &Variation, voters: &[NodeId]) {
-        self.bft.vary(plan, variation, voters);
+    fn apply_variation(&mut self, plan: &FaultPlan, variation: &Variation, voters: &[NodeId]) {
+        self.bft.apply_variation(plan, variation, voters);
     }
 
     fn required_coverage(&self) -> RequiredCoverage {

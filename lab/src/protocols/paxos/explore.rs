@@ -9,6 +9,7 @@ use crate::explore::targeted_search::{SLOW_DISK, busy_plan, slow_disk_crashes};
 use crate::scenario::profile::{FaultPlan, Profile};
 use crate::scenario::sweep::{Explore, Limits, Pace, RequiredCoverage, SustainedSettings, Variation};
 
+/// The counters that the profiles `None`, `Light`, `Heavy` and `Byzantine` each add to those of the previous profile.
 const REQUIRED_COVERAGE: RequiredCoverage = [
     &["elections", "leaders elected"],
     &["index reads", "snapshots taken"],
@@ -27,7 +28,7 @@ const REQUIRED_COVERAGE: RequiredCoverage = [
 
 impl Explore for Settings {
     /// Small chunks make a lagging node's snapshot span several messages.
-    fn tune(&mut self, profile: Profile) {
+    fn adapt_to_profile(&mut self, profile: Profile) {
         if profile != Profile::None {
             self.snapshot_threshold = 12;
             self.retained_entries = 3;
@@ -35,15 +36,17 @@ impl Explore for Settings {
         }
     }
 
-    fn pace(&mut self, pace: Pace) {
+    fn scale_timeouts(&mut self, pace: Pace) {
         self.election_timeout = pace.range(self.election_timeout);
         self.heartbeat = pace.scale(self.heartbeat);
     }
 
-    fn vary(&mut self, plan: &FaultPlan, variation: &Variation, _voters: &[NodeId]) {
+    fn apply_variation(&mut self, plan: &FaultPlan, variation: &Variation, _voters: &[NodeId]) {
         if !plan.varied {
             return;
         }
+
+        // Lower one kind of limit, so that the run reaches it.
         match variation.limits {
             Limits::Bytes => {
                 self.window = 3;
@@ -65,7 +68,7 @@ impl Explore for Settings {
         false
     }
 
-    fn sustain(&mut self, settings: SustainedSettings) {
+    fn adapt_to_sustained_load(&mut self, settings: SustainedSettings) {
         self.election_timeout = settings.timeout;
         self.heartbeat = settings.retry;
         self.snapshot_threshold = settings.snapshot_interval;
@@ -79,16 +82,16 @@ impl Explore for Settings {
 
     /// Most rules matter only when ballots compete, so every plan has many partitions and high message loss.
     fn targeted_plan(&self, rule: Rule) -> FaultPlan {
-        let contested = FaultPlan { partitions: 12, drop_ppm: 200_000, ..busy_plan() };
+        let contested_plan = FaultPlan { partitions: 12, drop_ppm: 200_000, ..busy_plan() };
         match rule {
             Rule::PaxosPersistPromise | Rule::PaxosPersistAccepted | Rule::PaxosPersistBeforePrepare => {
-                slow_disk_crashes(contested)
+                slow_disk_crashes(contested_plan)
             }
-            Rule::PaxosPrepareNewMembers => FaultPlan { membership_changes: 4, ..contested },
+            Rule::PaxosPrepareNewMembers => FaultPlan { membership_changes: 4, ..contested_plan },
             Rule::PaxosReadAfterRecovery => {
-                FaultPlan { reads: [Some(ReadConsistency::Index); 4], disk: SLOW_DISK, keys: 1, ..contested }
+                FaultPlan { reads: [Some(ReadConsistency::Index); 4], disk: SLOW_DISK, keys: 1, ..contested_plan }
             }
-            _ => contested,
+            _ => contested_plan,
         }
     }
 }

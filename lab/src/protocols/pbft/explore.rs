@@ -24,7 +24,7 @@ const REQUIRED_COVERAGE: RequiredCoverage = [
 
 impl Explore for Settings {
     /// Short timeouts give several views per run. Small chunks make a lagging replica's snapshot span several messages.
-    fn tune(&mut self, profile: Profile) {
+    fn adapt_to_profile(&mut self, profile: Profile) {
         self.request_timeout = (TimeDelta::from_millis(400), TimeDelta::from_millis(1_600));
         self.max_batch_requests = 4;
         self.pipeline = 4;
@@ -39,11 +39,11 @@ impl Explore for Settings {
         self.tolerance.clocks = TimeDelta::from_secs(10);
     }
 
-    fn pace(&mut self, pace: Pace) {
+    fn scale_timeouts(&mut self, pace: Pace) {
         self.request_timeout = pace.range(self.request_timeout);
     }
 
-    fn sustain(&mut self, settings: SustainedSettings) {
+    fn adapt_to_sustained_load(&mut self, settings: SustainedSettings) {
         self.request_timeout = settings.timeout;
         self.retransmit = settings.retry;
         self.checkpoint_interval = settings.snapshot_interval;
@@ -51,7 +51,7 @@ impl Explore for Settings {
         self.chunk_bytes = settings.chunk_bytes;
     }
 
-    fn vary(&mut self, plan: &FaultPlan, variation: &Variation, _voters: &[NodeId]) {
+    fn apply_variation(&mut self, plan: &FaultPlan, variation: &Variation, _voters: &[NodeId]) {
         if plan.varied && variation.complains {
             self.complain_on_timeout = true;
         }

@@ -50,7 +50,7 @@ const REQUIRED_COVERAGE: RequiredCoverage = [
 ];
 
 impl Explore for Settings {
-    fn tune(&mut self, profile: Profile) {
+    fn adapt_to_profile(&mut self, profile: Profile) {
         match profile {
             Profile::None | Profile::Sustained | Profile::SustainedByzantine => {}
             Profile::Light => self.config = small_snapshot_config(30),
@@ -60,11 +60,11 @@ impl Explore for Settings {
         }
     }
 
-    fn pace(&mut self, pace: Pace) {
+    fn scale_timeouts(&mut self, pace: Pace) {
         self.set_profile(pace.0);
     }
 
-    fn vary(&mut self, plan: &FaultPlan, variation: &Variation, voters: &[NodeId]) {
+    fn apply_variation(&mut self, plan: &FaultPlan, variation: &Variation, voters: &[NodeId]) {
         let default_config = Self::from_profile(self.profile).config;
         let config = &mut self.config;
         if plan.zones && variation.zones {
@@ -119,7 +119,7 @@ impl Explore for Settings {
         self.config.pre_vote && self.config.check_quorum
     }
 
-    fn sustain(&mut self, settings: SustainedSettings) {
+    fn adapt_to_sustained_load(&mut self, settings: SustainedSettings) {
         let config = &mut self.config;
         config.election_timeout = settings.timeout;
         config.heartbeat = settings.retry;

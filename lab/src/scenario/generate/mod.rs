@@ -196,7 +196,7 @@ fn configure(scenario: &mut Scenario, plan: &FaultPlan, variation: &Variation) {
     };
     scenario.disk = plan.disk;
     let mut settings = plan.settings.clone();
-    settings.for_each(|settings| settings.vary(plan, variation, &scenario.voters));
+    settings.for_each(|settings| settings.apply_variation(plan, variation, &scenario.voters));
     scenario.settings = settings.keep_only(protocol);
     scenario.clients = build_clients(plan);
     if plan.varied {

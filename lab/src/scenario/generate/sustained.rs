@@ -202,7 +202,7 @@ fn set_timeouts(
 
 fn apply_settings(scenario: &mut Scenario, settings: SustainedSettings) {
     let mut all_settings = Settings::default();
-    all_settings.for_each(|protocol_settings| protocol_settings.sustain(settings));
+    all_settings.for_each(|protocol_settings| protocol_settings.adapt_to_sustained_load(settings));
     scenario.settings = all_settings.keep_only(scenario.protocol);
 }
 

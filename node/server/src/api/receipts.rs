@@ -22,38 +22,49 @@ pub(super) async fn signed_requests(State(api): State<Arc<KvService>>, request: 
         return Err(Problem::new(StatusCode::NOT_FOUND, "unsupported", detail));
     };
 
+    // The sender is still unknown, so the body counts against the memory budget for unverified requests.
     let (head, body) = request.into_parts();
     let (bytes, unverified_charge) = api.limit_unverified(body).read(MAX_BATCH_BYTES).await?;
     let batch = SignedBatch::decode(&bytes).ok_or_else(|| Problem::malformed(Rejection::Malformed.to_string()))?;
+
+    // Authenticate the client.
     let client = lock(authenticator).verify_batch(&batch).ok_or_else(|| {
         Problem::unauthorized("the certificate or the signature is invalid; use a credential of this cluster")
     })?;
-
     auth::check_expiry(&client.capability, &api.peers)
         .map_err(|_| Problem::unauthorized(Rejection::Expired.to_string()))?;
     connections::mark_authenticated(&head);
-    let _charge = api.bodies.reserve(bytes.len())?;
+
+    // Move the request to the memory budget for authenticated bodies, until this handler returns.
+    let _request_charge = api.bodies.reserve(bytes.len())?;
     drop((bytes, unverified_charge));
 
-    let response = api.with_timeout(api.commit_batch(&batch)).await??.encode();
+    // The timeout and the commit can each fail.
+    let commit_result = api.with_timeout(api.commit_batch(&batch)).await?;
+    let response = commit_result?.encode();
+
     // The batch has taken effect, so the status must not promise otherwise. A retry returns the same results.
-    let charge =
+    let response_charge =
         api.bodies.reserve(response.len()).map_err(|_| unknown_outcome("too many large responses are in flight"))?;
-    Ok(body::full(BYTES, body::guarded(response, charge)))
+    Ok(body::full(BYTES, body::guarded(response, response_charge)))
 }
 
 impl KvService {
+    /// Submits each request as one log entry, and collects the receipt for their results.
     async fn commit_batch(&self, batch: &SignedBatch) -> Result<BatchResponse, Problem> {
         let mut commands = Vec::new();
         for (request, bytes) in batch.requests.iter().zip(batch.entries()) {
             let adds_data = request.operation().is_some_and(|operation| operation.adds_data());
             commands.push(Command { bytes, adds_data, timeout: self.timeout() });
         }
-        let executions = collect_executions(self.context.node.submit_all(commands).await)?;
+        let outcomes = self.context.node.submit_all(commands).await;
+        let executions = collect_executions(outcomes)?;
 
         let indexes = executions.iter().map(|execution| execution.index).collect();
         let receipt = self.context.node.receipt(indexes).await;
         let mut receipt = receipt.ok_or_else(|| unknown_outcome("this replica cannot collect a receipt"))?;
+
+        // Omit the proofs of epochs that the client already knows. An unknown epoch (`None`) sorts before all others.
         receipt.proofs.retain(|proof| Some(proof.epoch) > batch.known_epoch);
         if receipt.proofs.is_empty() {
             receipt.certificates.clear();

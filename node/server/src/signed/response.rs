@@ -132,22 +132,26 @@ impl BatchResponse {
     /// checked before anything is allocated for them, because the sender is not trusted.
     #[must_use]
     pub fn decode(bytes: &[u8], request_count: usize) -> Option<Self> {
-        if postcard::from_bytes(bytes) != Ok(request_count as u64) {
+        // The encoding starts with the length of `executions`, so decode only that number first.
+        let execution_count: u64 = postcard::from_bytes(bytes).ok()?;
+        if execution_count != request_count as u64 {
             return None;
         }
+
         let (executions, encoded_receipt) = postcard::take_from_bytes(bytes).ok()?;
         if encoded_receipt.len() > MAX_RECEIPT_BYTES {
             return None;
         }
-        Some(Self { executions, receipt: postcard::from_bytes(encoded_receipt).ok()? })
+        let receipt = postcard::from_bytes(encoded_receipt).ok()?;
+        Some(Self { executions, receipt })
     }
 
     /// The digest that the receipt must be for. `request_hashes` are the batch's [hashes](super::SignedBatch::hashes).
     #[must_use]
     pub fn digest(&self, request_hashes: &[Hash256]) -> Hash256 {
         let mut hashes = Vec::new();
-        for (request, execution) in request_hashes.iter().zip(&self.executions) {
-            hashes.push(receipt::execution_hash(request, execution.index, &execution.result));
+        for (request_hash, execution) in request_hashes.iter().zip(&self.executions) {
+            hashes.push(receipt::execution_hash(request_hash, execution.index, &execution.result));
         }
         receipt::digest(&hashes)
     }

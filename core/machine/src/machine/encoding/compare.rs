@@ -31,6 +31,7 @@ struct DifferingEntry<'a> {
     right: &'a [u8],
 }
 
+/// Descends into the first differing entry at each level, and returns the path that leads there.
 fn first_differing_position<'a>(mut left: &'a [u8], mut right: &'a [u8]) -> String {
     let mut path = String::new();
     for _ in 0..MAX_DEPTH {
@@ -64,6 +65,7 @@ fn first_differing_entry<'a>(left: &'a [u8], right: &'a [u8]) -> Option<Differin
             for _ in 0..left_len.max(right_len) {
                 let (left_key, right_key) = next_values();
                 if left_key != right_key {
+                    // A map that has ended yields an empty key. Report the smaller of the keys that exist.
                     let present_keys = [left_key, right_key].into_iter().filter(|key| !key.is_empty());
                     let unmatched_key = present_keys.min()?;
                     return Some(DifferingEntry { segment: key_segment(unmatched_key), left: &[], right: &[] });

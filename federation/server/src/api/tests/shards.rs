@@ -20,23 +20,34 @@ async fn watcher_survives_burst_larger_than_history() {
     let mut quiet_watch = open_watch("/watch?prefix=quiet").await;
     let mut busy_watch = open_watch("/watch?prefix=busy").await;
 
+    // Write a burst to one prefix and a single value to the other, while neither watch is read.
     let value = "v".repeat(MAX_VALUE_BYTES);
-    let writes = futures_util::future::join_all((0..WRITES).map(|_| nodes.request(0, "PUT /kv/busy", &value))).await;
-    assert!(writes.iter().all(|response| response.status == 200));
+    let writes = (0..WRITES).map(|_| nodes.request(0, "PUT /kv/busy", &value));
+    let responses = futures_util::future::join_all(writes).await;
+    assert!(responses.iter().all(|response| response.status == 200));
     assert_eq!(nodes.request(0, "PUT /kv/quiet", "1").await.status, 200);
 
+    // Both watches deliver every event.
     for _ in 0..WRITES {
-        assert_eq!(busy_watch.next_event().await.1["key"], "busy");
+        let (_, busy_event) = busy_watch.next_event().await;
+        assert_eq!(busy_event["key"], "busy");
     }
-    assert_eq!(quiet_watch.next_event().await.1["key"], "quiet");
+    let (_, quiet_event) = quiet_watch.next_event().await;
+    assert_eq!(quiet_event["key"], "quiet");
 }
 
 #[tokio::test]
 async fn list_needs_one_barrier_for_all_prefixes() {
     let nodes = Nodes::start(sharded(1), |_| {}).await;
     assert_eq!(nodes.request(0, "PUT /kv/c", "1").await.status, 200);
-    let token = [bearer(&nodes.token("reader", &[Operation::Get], &["a", "b", "c"]))];
-    assert_eq!(send(nodes.url(0), "GET /kv", &token, "").await.json["items"][0]["key"], "c");
+
+    // List with a token that is limited to three prefixes.
+    let token = nodes.token("reader", &[Operation::Get], &["a", "b", "c"]);
+    let headers = [bearer(&token)];
+    let listing = send(nodes.url(0), "GET /kv", &headers, "").await;
+    assert_eq!(listing.json["items"][0]["key"], "c");
+
+    // The group served all three prefixes with one consensus read.
     let metrics = nodes.request(0, "GET /metrics", "").await.text;
     assert!(metrics.contains("consensus_reads_total{group=\"g1\"} 1\n"), "{metrics}");
 }
@@ -46,7 +57,10 @@ async fn shards_keep_old_format_until_upgraded() {
     let mut nodes = Nodes::start(sharded(1), |config| config.node.max_format = Some(16)).await;
     let upgrade = r#"{"level":17}"#;
     let current_format = async |nodes: &Nodes| nodes.request(0, "GET /raft/status", "").await.json["format"].clone();
-    assert_eq!(nodes.request(0, "POST /raft/format", upgrade).await.problem(), (409, "refused"));
+
+    // A node that is limited to the old format rejects the upgrade.
+    let response = nodes.request(0, "POST /raft/format", upgrade).await;
+    assert_eq!(response.problem(), (409, "refused"));
 
     // Restart the node without the limit on its format.
     nodes.running[0] = None;
@@ -54,12 +68,14 @@ async fn shards_keep_old_format_until_upgraded() {
     nodes.start_node(0).await;
     nodes.wait_until_ready(0).await;
 
+    // The node serves requests, but does not upgrade by itself.
     let mut client = nodes.client();
     client.set("a", "1", None).await.unwrap();
     client.close().await;
     assert_eq!(listed_keys(&nodes.request(0, "GET /kv", "").await), ["a"]);
     assert_eq!(current_format(&nodes).await, 16);
 
+    // Now the upgrade succeeds, and watches and conditional writes work in the new format.
     assert_eq!(nodes.request(0, "POST /raft/format", upgrade).await.status, 200);
     poll_until(async || (current_format(&nodes).await == 17).then_some(())).await;
     let mut watch = client.watch("", None).await.unwrap();
