@@ -324,7 +324,8 @@ impl<P: SimProtocol> World<P> {
             return;
         }
         let think_time = client.rng.duration(workload.think);
-        client.next_operation_stamp = self.queue.push(self.now + think_time, Event::Think { client: event_index(index) });
+        client.next_operation_stamp =
+            self.queue.push(self.now + think_time, Event::Think { client: event_index(index) });
     }
 
     /// Issues the workload's next operation when the think time has elapsed.

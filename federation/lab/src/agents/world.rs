@@ -269,7 +269,8 @@ impl World {
             self.start_replica(id, group, seed);
         }
         let process = Process::start(config, self.level_of(id), identity, now, &self.platform(id));
-        self.machines[id.0 as usize - 1].process = Some(Box::new(process.with_scheduler_version(self.scheduler_version(id))));
+        self.machines[id.0 as usize - 1].process =
+            Some(Box::new(process.with_scheduler_version(self.scheduler_version(id))));
         self.sim.wake_now(id);
     }
 
