@@ -13,6 +13,40 @@ function collectReplays() {
 const expectReplay = (page, pattern, options) =>
   expect.poll(() => page.evaluate(() => [...window.replays].join("\n")), options).toMatch(pattern);
 
+/** Runs in the page. Collects the narrator's headlines in `window.headlines`, in order. */
+function collectHeadlines() {
+  window.headlines = [];
+  const collect = () => {
+    const headline = document.querySelector("[data-testid=hint] > b")?.textContent;
+    if (headline && headline !== window.headlines.at(-1)) window.headlines.push(headline);
+  };
+  new MutationObserver(collect).observe(document, { subtree: true, childList: true, characterData: true });
+}
+
+/** Presses `button`, if there is one, and waits for headlines that contain `texts` in this order. Prints the time. */
+async function expectHeadlines(lab, page, button, texts) {
+  await page.evaluate(() => window.headlines.splice(0));
+  const start = Date.now();
+  if (button) await lab.click(button);
+  const headlines = () => page.evaluate(() => window.headlines.join("\n"));
+  await expect.poll(headlines, { timeout: 60_000 }).toMatch(new RegExp(texts.join(".*"), "s"));
+  console.log(`“${texts.at(-1)}” after ${((Date.now() - start) / 1000).toFixed(1)} s`);
+}
+
+/** The words of the headlines about each subject. */
+const HEADLINES = {
+  raft: {
+    write: ["appended", "committed"],
+    snapshot: ["crashed", "sends its snapshot", "installed"],
+    newLeader: "became leader in term",
+  },
+  pbft: {
+    write: ["the sequence number", "committed"],
+    snapshot: ["crashed", "fetches the state", "installed"],
+    newLeader: "became primary of view",
+  },
+};
+
 for (const [protocol, screen, change] of [
   ["raft", PHONE, /The election of n\d took [\d.]+\s[mµ]?s/],
   ["pbft", DESKTOP, /The view change took [\d.]+\s[mµ]?s/],
@@ -41,20 +75,24 @@ for (const [protocol, screen, change] of [
       expect(await axe(page)).toEqual([]);
     });
 
-    test(`${protocol}: one button each starts a snapshot, an election and a partition`, async ({ cluster, lab, page }) => {
+    test(`${protocol}: one button starts each subject, and the caption names it`, async ({ cluster, lab, page }) => {
       test.slow();
+      const { write, snapshot, newLeader } = HEADLINES[protocol];
       await page.addInitScript(collectReplays);
+      await page.addInitScript(collectHeadlines);
       await lab.open(cluster.live);
-      await lab.leader();
-      await lab.click("leave-behind");
-      await expectReplay(page, /The snapshot transfer to n\d took/, { timeout: 60_000 });
+      await expectHeadlines(lab, page, null, write);
+
+      await expectHeadlines(lab, page, "leave-behind", snapshot);
+      await expectReplay(page, /The snapshot transfer to n\d took/);
       await lab.checkScreen("snapshot");
 
-      await page.evaluate(() => window.replays.clear());
-      await lab.click("crash-leader");
-      await expectReplay(page, change);
-      await lab.click("cut-network");
+      await expectHeadlines(lab, page, "cut-network", ["The network cut", newLeader]);
       await page.getByTestId("quorum").first().waitFor();
+
+      await page.evaluate(() => window.replays.clear());
+      await expectHeadlines(lab, page, "crash-leader", ["crashed", newLeader]);
+      await expectReplay(page, change);
     });
   });
 }

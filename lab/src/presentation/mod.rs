@@ -7,6 +7,8 @@ pub mod equivocation;
 pub mod explanation;
 mod fold;
 pub mod lanes;
+#[cfg(test)]
+pub(crate) mod lecture_tests;
 pub mod members;
 pub mod milestone;
 pub mod narrate;

@@ -111,10 +111,11 @@ impl Harness {
     ///
     /// Whenever a rule has a new outcome, the harness also substitutes the opposite verdict, which `judge` must reject.
     pub(super) fn run(&mut self, scenario: &Scenario, mut judge: impl FnMut(&Step<'_>) -> Result<(), String>) {
-        for_each_step(scenario, |step| {
-            if let Err(reason) = judge(step) {
-                panic!("{reason}\n{}", describe_step(step));
-            }
+        let mut run = Run::new(scenario).expect("a valid scenario");
+        run.set_recording(true);
+        let batches = core::iter::from_fn(|| run.step().then(|| run.take_records()));
+        for_each_step(scenario, batches, |step| {
+            assert_accepted(step, judge(step));
 
             for (position, evaluation) in step.first.evaluations.iter().enumerate() {
                 if self.record_outcome(evaluation, &scenario.rules_off) {
@@ -169,15 +170,25 @@ fn array_items<'a>(table: &'a DeValue<'a>, key: &str) -> Vec<&'a DeValue<'a>> {
     array.into_iter().flatten().map(|item| item.get_ref()).collect()
 }
 
-fn for_each_step(scenario: &Scenario, mut visit: impl FnMut(&Step<'_>)) {
-    let mut run = Run::new(scenario).expect("a valid scenario");
-    run.set_recording(true);
+/// Panics with a description of `step` if a judge has rejected it.
+pub(super) fn assert_accepted(step: &Step<'_>, verdict: Result<(), String>) {
+    if let Err(reason) = verdict {
+        panic!("{reason}\n{}", describe_step(step));
+    }
+}
+
+/// Visits the steps in the records of a run. No step may span two of the `batches`.
+pub(super) fn for_each_step(
+    scenario: &Scenario,
+    batches: impl IntoIterator<Item = impl AsRef<[Record]>>,
+    mut visit: impl FnMut(&Step<'_>),
+) {
     let mut sent_messages = BTreeMap::new();
     // Folding each record twice is cheaper than cloning a node's log for each step.
     let mut before = View::default();
     let mut after = View::default();
-    while run.step() {
-        for records in run.take_records().chunk_by(|_, next| !begins_step(next)) {
+    for batch in batches {
+        for records in batch.as_ref().chunk_by(|_, next| !begins_step(next)) {
             let [first, effects @ ..] = records else { continue };
             fold_nodes(&mut after, records);
             if let Some(node) = first.node

@@ -47,6 +47,7 @@ mod wait_tests;
 mod workload_tests;
 
 use quorumscope_core::internal::small_sort;
+use quorumscope_core::rules::Rule;
 use quorumscope_core::rules::Switches;
 use quorumscope_core::types::{ClientId, LogIndex, NodeId, Time, TimeDelta};
 
@@ -64,7 +65,7 @@ pub use facts::{LINEARIZABILITY_BUDGET, UNDECIDED};
 pub use file::{MAX_DOCUMENT_BYTES, read_document, value};
 pub use generate::cuts_and_pauses;
 #[cfg(not(target_family = "wasm"))]
-pub use generate::lecture::lecture_run;
+pub use generate::lecture::{lecture_run, varied_lecture_run};
 pub use properties::slug;
 pub use run::{Run, RunError};
 pub use units::{format_duration, parse_duration};
@@ -74,6 +75,9 @@ use crate::keys::Scheme;
 use crate::protocols::Settings;
 pub use crate::protocols::is_kind;
 use crate::sim::{ClientSetup, MachineSetup, Network, Setup};
+
+/// Disabling any of these rules makes quorums one vote smaller.
+pub const QUORUM_RULES: [Rule; 4] = [Rule::MajorityQuorum, Rule::PbftQuorum, Rule::HotStuffQuorum, Rule::HybridQuorum];
 
 /// The default sync latency, that of a solid-state disk.
 const DEFAULT_DISK_LATENCY: (TimeDelta, TimeDelta) = (TimeDelta(500), TimeDelta(2_000));

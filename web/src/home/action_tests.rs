@@ -1,4 +1,4 @@
-//! Tests that the lie and *Leave a server behind* can be seen, early and late in a run and after other faults.
+//! Tests that one action shows each subject and the lie, early and late in a run and after other faults.
 
 use quorumscope_core::record::Endpoint;
 use quorumscope_core::types::NodeId;
@@ -9,7 +9,7 @@ use quorumscope_lab::presentation::narration::Topic;
 use quorumscope_lab::presentation::view_model;
 use quorumscope_lab::view::{Liveness, View};
 
-use super::tests::{FRAME_MS, HOTSTUFF, PBFT, PICTURE_SIZES, open_home_page, play_until};
+use super::tests::{FRAME_MS, HOTSTUFF, PBFT, PICTURE_SIZES, RAFT, open_home_page, play_until};
 use super::{picture_details, picture_space};
 use crate::model::Action;
 use crate::model::faults::{Fault, Outage};
@@ -71,6 +71,30 @@ fn texts(shapes: &[Shape]) -> String {
 
 fn has_equivocation(view: &View) -> bool {
     view.nodes.keys().any(|id| view.equivocation(*id).is_some())
+}
+
+#[test]
+fn caption_names_each_subject_after_one_action() {
+    // The action, if one is needed, and the words of Raft's and of PBFT's headline.
+    let subjects = [
+        (None, ["appended", "the sequence number"]),
+        (Some(Fault::CrashLeader), ["became leader in term", "became primary of view"]),
+        (Some(Fault::TogglePartition), ["The network cut", "The network cut"]),
+        (Some(Fault::LeaveBehind), ["sends its snapshot", "fetches the state"]),
+    ];
+    for (fault, headlines) in subjects {
+        for (protocol, headline) in [RAFT, PBFT].into_iter().zip(headlines) {
+            for writes in [0, 14] {
+                let mut page = page_after(protocol, (None, writes));
+                if let Some(fault) = fault {
+                    page.inject(fault);
+                }
+                let is_named = |page: &Page| page.model.run().narration.caption.headline.contains(headline);
+                let waited_ms = play_until(&mut page, is_named);
+                assert!(waited_ms < MAX_WAIT_MS, "“{headline}” after {writes} writes: {waited_ms} ms");
+            }
+        }
+    }
 }
 
 #[test]

@@ -29,7 +29,7 @@ pub(super) const FRAME_MS: f64 = 50.0;
 const PLAY_TIMEOUT_MS: f64 = 60_000.0;
 
 // Indices into `PROTOCOLS`.
-const RAFT: usize = 0;
+pub(super) const RAFT: usize = 0;
 const PAXOS: usize = 1;
 pub(super) const PBFT: usize = 2;
 pub(super) const HOTSTUFF: usize = 3;

@@ -1,8 +1,10 @@
 //! Checks the labels of messages while runs play: their number, that they cover nothing, and that they do not flicker.
 //!
-//! A browser test checks that the page's pictures are at least as large as the ones used here.
+//! A browser test checks that the page's pictures are at least as large as the ones used here. The sweep also makes
+//! them higher, because their height depends on the caption and on the browser's fonts.
 
 use std::collections::BTreeMap;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use quorumscope_core::record::Endpoint;
 use quorumscope_core::types::Time;
@@ -10,15 +12,16 @@ use quorumscope_figure::draw::cluster::{ClusterPicture, Details, Highlights};
 use quorumscope_figure::draw::traffic::TrafficFrame;
 use quorumscope_figure::shape::{Geometry, Selection, Shape, bounding_box, overlap};
 use quorumscope_figure::{Overrides, Script};
-use quorumscope_lab::presentation::timeline::Timeline;
+use quorumscope_lab::presentation::timeline::{MarkKind, Timeline};
 use quorumscope_lab::presentation::view_model::{self, MessageKind};
-use quorumscope_lab::scenario::{Run, Scenario, lecture_run};
+use quorumscope_lab::scenario::{Run, Scenario, lecture_run, varied_lecture_run};
 use quorumscope_lab::view::View;
 
 use super::bundle;
 use super::glide::{LayoutInputs, Transition};
-use super::layout::{Size, Space};
+use super::layout::{Layout, Size, Space};
 use super::motion::{Micros, Pace};
+use super::sides::is_weakened;
 use super::viewport::Viewport;
 use crate::home::{picture_details, picture_space};
 use crate::shared::Shared;
@@ -35,17 +38,34 @@ struct Screen {
     name: &'static str,
     space: Space,
     details: Details,
+    /// Whether the page omits the logs at the nodes if the picture would have to scroll.
+    may_omit_logs: bool,
+    /// Whether the run's quorums are one vote too small.
+    is_weakened: bool,
     transition: Transition,
 }
 
-/// The first screen and the Laboratory on a phone, on a laptop and in lecture mode.
+/// The first screen and the Laboratory on a phone, on a laptop and in lecture mode, each with its smallest picture.
 fn screens() -> [Screen; 5] {
-    let size = |(width, height)| Size { width, height };
-    let screen = |name, space, details| Screen { name, space, details, transition: Transition::default() };
-    let home = |name, picture| screen(name, picture_space(size(picture)), picture_details(Pace::Smooth));
-    let laboratory = |name, window, lecture, picture, entries| {
+    higher_screens(0.0)
+}
+
+/// Like [`screens`], with pictures that are `extra_height` pixels higher.
+fn higher_screens(extra_height: f64) -> [Screen; 5] {
+    let picture_size = |(width, height): (f64, f64)| Size { width, height: height + extra_height };
+    let screen = |name, space, details, may_omit_logs| Screen {
+        name,
+        space,
+        details,
+        may_omit_logs,
+        is_weakened: false,
+        transition: Transition::default(),
+    };
+    let home = |name, picture| screen(name, picture_space(picture_size(picture)), picture_details(Pace::Smooth), false);
+    let laboratory = |name, (width, height), lecture, picture, entries| {
         let details = Details { entries, ..Details::default() };
-        screen(name, Viewport::new(size(window), lecture).cluster_space(size(picture), details), details)
+        let space = Viewport::new(Size { width, height }, lecture).cluster_space(picture_size(picture), details);
+        screen(name, space, details, true)
     };
     [
         home("first screen at 390×664", (390.0, 340.0)),
@@ -58,7 +78,11 @@ fn screens() -> [Screen; 5] {
 
 impl Screen {
     fn picture(&mut self, view: &Shared<View>) -> Shared<ClusterPicture> {
-        let inputs = LayoutInputs { view: view.clone(), space: self.space, details: self.details, weakened: false };
+        let mut details = self.details;
+        if self.may_omit_logs && details.entries {
+            details.entries = Layout::without_scrolling(self.space, &details.participants(view)).is_some();
+        }
+        let inputs = LayoutInputs { view: view.clone(), space: self.space, details, weakened: self.is_weakened };
         self.transition.cluster(inputs, Pace::Steps, 0.0)
     }
 }
@@ -111,55 +135,112 @@ fn text_of(shape: &Shape) -> String {
     }
 }
 
-/// Asserts that a frame has few labels, which lie in the picture and cover nothing. Returns their number.
-fn check_frame(screen: &mut Screen, view: &Shared<View>, at: Time) -> usize {
+/// What the checked frames have shown. A picture without labels or tallies would pass all checks.
+#[derive(Clone, Copy, Debug, Default)]
+struct Shown {
+    frames: usize,
+    labels: usize,
+    /// The labels in frames that also have a tally, and in those that have the table of a new view.
+    labels_beside_tallies: usize,
+    labels_beside_tables: usize,
+}
+
+/// Asserts that a frame has few labels, which lie in the picture, and that no label or tally covers anything.
+fn check_frame(screen: &mut Screen, view: &Shared<View>, at: Time, shown: &mut Shown) {
     let picture = screen.picture(view);
     let mut labels = draw_bundles(&picture, view, at, None);
     labels.retain(|shape| !text_of(shape).is_empty());
-    let case = format!("{} at {}us, {}", view.name, at.0, screen.name);
+    let case = format!("{} at {}us, {}, {} px high", view.name, at.0, screen.name, screen.space.size.height);
     assert!(labels.len() <= MAX_LABELS, "{case}: {} labels", labels.len());
 
     let mut obstacles = picture.nodes(&Highlights::default());
+    let is_tallies =
+        |shape: &Shape| shape.interaction.as_ref().is_some_and(|own| own.key.as_deref() == Some("tallies"));
+    let group = obstacles.remove(obstacles.iter().position(is_tallies).expect("the tallies have a group"));
+    let tallies = group.children();
+    // Nothing may reach between the seats of a tally either, so its whole box counts.
+    let mut tally_boxes = Vec::new();
+    for tally in tallies.chunks(1) {
+        for obstacle in obstacles.chunks(1) {
+            assert!(!overlap(tally, obstacle), "{case}: {} covers {}", text_of(&tally[0]), text_of(&obstacle[0]));
+        }
+        obstacles.extend_from_slice(tally);
+        tally_boxes.push(bounding_box(tally).expect("a tally has seats"));
+    }
+
     for label in &labels {
         let text = text_of(label);
         let label = core::slice::from_ref(label);
         assert!(text.chars().count() > 1, "{case}: {text} is one letter");
-        let bounds = bounding_box(label).expect("a label has a text");
-        assert!(bounds.grown(-0.1).is_within(picture.layout.space.size), "{case}: {text} is cut off");
+        let bounds = bounding_box(label).expect("a label has a text").grown(-0.1);
+        assert!(bounds.is_within(picture.layout.space.size), "{case}: {text} is cut off");
+        assert!(tally_boxes.iter().all(|tally| !tally.overlaps(bounds)), "{case}: {text} covers a tally");
         for obstacle in obstacles.chunks(1) {
             assert!(!overlap(label, obstacle), "{case}: {text} covers {}", text_of(&obstacle[0]));
         }
         obstacles.extend_from_slice(label);
     }
-    labels.len()
+
+    let is_table =
+        |shape: &Shape| shape.interaction.as_ref().is_some_and(|own| own.test_id.as_deref() == Some("new-view"));
+    shown.frames += 1;
+    shown.labels += labels.len();
+    if !tallies.iter().all(is_table) {
+        shown.labels_beside_tallies += labels.len();
+    }
+    if tallies.iter().any(is_table) {
+        shown.labels_beside_tables += labels.len();
+    }
 }
 
-/// Plays the busiest moment after the fault, and samples the rest of the run.
-#[test]
-fn labels_of_lecture_runs_are_few_and_cover_nothing() {
-    const SAMPLE_COUNT: u64 = 12;
-    const BUSY_FRAME_OFFSETS_US: [u64; 6] = [0, 1_000, 2_500, 4_000, 6_000, 8_000];
-    let mut label_counts = screens().map(|_| 0);
-    let mut frame_count = 0;
-    for seed in sweep::seeds(0..300) {
-        let scenario = lecture_run(seed);
-        let mut timeline = record(&scenario);
-        let fault_at = scenario.steps.iter().map(|step| step.at).find(|at| at.0 > 0).expect("the run has a fault");
-        let busiest = busiest_moment(&mut timeline, fault_at, scenario.until);
-        let sample_interval = (scenario.until - fault_at).0 / SAMPLE_COUNT;
-        let samples = (0..SAMPLE_COUNT).map(|index| fault_at.0 + index * sample_interval);
+/// The moments of a run that are checked, in order: samples from the first fault on, the frames after the busiest
+/// moment, and those after the last leader change, snapshot transfer and violation.
+fn moments_to_check(scenario: &Scenario, timeline: &mut Timeline) -> Vec<Time> {
+    const SAMPLE_COUNT: u64 = 8;
+    const BUSY_FRAME_OFFSETS_US: [u64; 5] = [0, 1_000, 2_500, 5_000, 8_000];
+    const EPISODE_FRAME_OFFSETS_US: [u64; 2] = [4_000, 15_000];
+    let fault_at = scenario.steps.iter().map(|step| step.at).find(|at| at.0 > 0).expect("the run has a fault");
+    let sample_interval = (scenario.until - fault_at).0 / SAMPLE_COUNT;
+    let mut moments: Vec<Time> = (0..SAMPLE_COUNT).map(|index| Time(fault_at.0 + index * sample_interval)).collect();
 
-        let mut screens = screens();
-        for at in samples.chain(BUSY_FRAME_OFFSETS_US.map(|offset| busiest.0 + offset)).map(Time) {
-            let view = view_at(&mut timeline, at);
-            frame_count += 1;
-            for (screen, label_count) in screens.iter_mut().zip(&mut label_counts) {
-                *label_count += check_frame(screen, &view, at);
-            }
+    let busiest = busiest_moment(timeline, fault_at, scenario.until);
+    moments.extend(BUSY_FRAME_OFFSETS_US.map(|offset| Time(busiest.0 + offset)));
+    for kind in [MarkKind::Leader, MarkKind::SnapshotSent, MarkKind::Violation] {
+        if let Some(mark) = timeline.marks().iter().rfind(|mark| mark.kind == kind && mark.at >= fault_at) {
+            moments.extend(EPISODE_FRAME_OFFSETS_US.map(|offset| Time(mark.at.0 + offset)));
         }
     }
-    // A picture without labels would pass all other checks.
-    assert!(label_counts.iter().all(|count| *count > frame_count), "{label_counts:?} in {frame_count} frames");
+    moments.sort_unstable();
+    moments
+}
+
+/// Checks all runs, even after a failure. The test's output has the message of each failure.
+#[test]
+fn labels_of_lecture_runs_are_few_and_cover_nothing() {
+    // Their number is coprime to that of the protocols.
+    const EXTRA_HEIGHTS: [f64; 4] = [0.0, 2.0, 24.0, 56.0];
+    let mut shown = screens().map(|_| Shown::default());
+    let mut failures = Vec::new();
+    for scenario in sweep::seeds(0..300).map(lecture_run).chain(sweep::seeds(0..60).map(varied_lecture_run)) {
+        let mut timeline = record(&scenario);
+        let extra_height = EXTRA_HEIGHTS[scenario.seed as usize % EXTRA_HEIGHTS.len()];
+        let mut screens = higher_screens(extra_height).map(|own| Screen { is_weakened: is_weakened(&scenario), ..own });
+        let check_run = || {
+            for at in moments_to_check(&scenario, &mut timeline) {
+                let view = view_at(&mut timeline, at);
+                for (screen, shown) in screens.iter_mut().zip(&mut shown) {
+                    check_frame(screen, &view, at, shown);
+                }
+            }
+        };
+        if catch_unwind(AssertUnwindSafe(check_run)).is_err() {
+            failures.push(scenario.name);
+        }
+    }
+    assert!(failures.is_empty(), "{failures:?}");
+    for Shown { frames, labels, labels_beside_tallies, labels_beside_tables } in shown {
+        assert!(labels > frames && labels_beside_tallies > 0 && labels_beside_tables > 0, "{shown:?}");
+    }
 }
 
 #[test]
@@ -174,8 +255,8 @@ fn labels_of_built_in_runs_are_few_and_cover_nothing() {
         let [_, _, mut phone, mut laptop, _] = screens();
         for at in (0..until.0).step_by(FRAME_US).map(Time) {
             let view = view_at(&mut timeline, at);
-            check_frame(&mut phone, &view, at);
-            check_frame(&mut laptop, &view, at);
+            check_frame(&mut phone, &view, at, &mut Shown::default());
+            check_frame(&mut laptop, &view, at, &mut Shown::default());
         }
     }
 }

@@ -43,6 +43,8 @@ pub const SWEEPS: &[(&str, &str)] = &[
     ("lab", "explore::one_seed::tests::honest_runs"),
     ("lab", "explore::sustained_tests::"),
     ("lab", "explore::targeted_search::tests::targeted_plans_pass"),
+    ("lab", "presentation::explanation::truth_tests::statements_hold_without"),
+    ("lab", "presentation::lecture_tests::"),
     ("lab", "protocols::pbft::paper_tests::evaluations_agree"),
     ("lab", "protocols::raft::paper_tests::verdicts_agree"),
     ("lab", "scenario::generate::swarm::tests::swarm_runs_pass"),
@@ -62,6 +64,7 @@ pub const SWEEPS: &[(&str, &str)] = &[
     ("web", "model::breaking::tests::every_witness_plays"),
     ("web", "model::breaking::tests::search_finds_counterexample"),
     ("web", "model::tests::built_in_scenarios_survive_reseeding"),
+    ("web", "scene::label_tests::labels_of_lecture_runs"),
 ];
 
 /// Whether a test of the crate in `dir` is a long sweep.

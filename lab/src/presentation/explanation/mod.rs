@@ -18,7 +18,7 @@ pub mod leader;
 pub mod premises;
 pub mod role;
 #[cfg(test)]
-mod truth_tests;
+pub(super) mod truth_tests;
 
 /// Records up to the cursor, newest first.
 pub type Records<'i, 'a> = &'i mut dyn Iterator<Item = &'a Record>;

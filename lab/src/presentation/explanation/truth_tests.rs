@@ -1,6 +1,8 @@
 //! Tests that the inspector's and the debugger's statements follow the cluster's size, its configuration, manual
 //! timeouts and the rule switches.
 
+use std::collections::BTreeSet;
+
 use quorumscope_core::protocol::{Operand, RuleOutcome};
 use quorumscope_core::quorum::byzantine_quorum;
 use quorumscope_core::record::{Body, Record};
@@ -10,11 +12,12 @@ use quorumscope_testing::sweep;
 use super::committed::explain_commit;
 use super::premises::qualify;
 use super::{Explanation, explain};
-use crate::presentation::step::Step;
+use crate::presentation::lecture_tests::{AuditedRun, Coverage, claims_waiting, named_node, words};
 use crate::presentation::step::reasons::{describe_waived_rule, rule_reason};
+use crate::presentation::step::{RuleRow, Step};
 use crate::presentation::timeline::Timeline;
 use crate::presentation::view_model::NodeLog;
-use crate::scenario::{ProtocolName, Run, Scenario, lecture_run};
+use crate::scenario::{ProtocolName, Scenario, lecture_run};
 use crate::view::View;
 
 /// The records of a finished run.
@@ -25,10 +28,10 @@ struct Recording {
 
 impl Recording {
     fn new(scenario: &Scenario) -> Self {
-        let mut run = Run::new(scenario).expect("the scenario can run");
-        run.set_lenient(true);
-        run.run_to_end();
-        let records = run.take_records();
+        Self::from_records(AuditedRun::new(scenario).records)
+    }
+
+    fn from_records(records: Vec<Record>) -> Self {
         let mut timeline = Timeline::new();
         timeline.push(records.clone());
         Self { records, timeline }
@@ -81,8 +84,7 @@ fn manual_timeout_reports_no_waiting_time() {
         let mut manual_count = 0;
         for record in recording.records.iter().filter(|record| record.at == Time(30_000)) {
             let sentence = recording.explain(record).sentence;
-            let claims_waiting = ["expired", "timed out", "after waiting"].iter().any(|word| sentence.contains(word));
-            assert!(!claims_waiting, "{protocol:?}: {sentence}");
+            assert!(!claims_waiting(&sentence), "{protocol:?}: {sentence}");
             manual_count += usize::from(sentence.contains("fired manually"));
         }
         assert!(manual_count > 0, "{protocol:?}");
@@ -218,33 +220,133 @@ fn assert_crash_keeps_knowledge(view: &View, template: &Record) {
         let survived = node.writing.back().map(|write| write.write_id);
         let mut after_crash = view.clone();
         after_crash.fold(&Record { node: Some(*id), body: Body::Crashed { survived }, ..template.clone() });
-        assert_eq!(committed_entries(&after_crash, *id), committed_entries(view, *id), "{id} at {}", view.at);
+        assert_eq!(
+            committed_entries(&after_crash, *id),
+            committed_entries(view, *id),
+            "{}: {id} at {}",
+            view.name,
+            view.at
+        );
     }
 }
 
-#[test]
-fn statements_hold_in_lecture_runs() {
-    for seed in sweep::seeds(0..300) {
-        let mut recording = Recording::new(&lecture_run(seed));
-        check_commit_thresholds(&mut recording);
+/// The rules whose values say how long a node has waited.
+const TIMEOUT_RULES: [&str; 3] = ["follower.timeout", "candidate.timeout", "timeout.expired"];
 
-        let mut view = View::default();
-        for record in &recording.records {
-            view.fold(record);
-            // At this moment the oracle knows of a commit that the followers do not.
-            if matches!(record.body, Body::Decided { .. }) {
-                assert_crash_keeps_knowledge(&view, record);
+/// Checks that each number and name in a row is one that the node has reported in that step.
+fn assert_row_quotes_operands(row: &RuleRow, record: &Record, case: &str) {
+    let is_reported = |operand| record.evaluations.iter().any(|evaluation| evaluation.operands.contains(&operand));
+    // A digest and its requests have their own notation.
+    let values = row.values.split('#').next().unwrap_or_default();
+    for word in words(values) {
+        if let Some(node) = named_node(word) {
+            assert!(is_reported(Operand::Node(node)), "{case}");
+        } else if let Ok(number @ 1..) = word.trim_start_matches('s').parse() {
+            assert!(is_reported(Operand::Number(number)), "{case}");
+        }
+    }
+}
+
+/// Checks the totals and thresholds in a row against the voters of its node, before or after the step.
+fn has_true_counts(run: &AuditedRun, row: &RuleRow, voter_sets: &[Vec<NodeId>]) -> bool {
+    let mut totals = Vec::new();
+    for phrase in words(&row.values).windows(3) {
+        if let [_, "of", total] = phrase {
+            totals.extend(total.parse::<usize>());
+        }
+    }
+    let has_operand = |name| row.rule.operands.iter().any(|operand| operand == name);
+    let is_voter = |id| voter_sets.iter().any(|voters| voters.contains(id));
+    if has_operand("needed") {
+        let voters = &voter_sets[0];
+        let needed = if row.rule.name == "join.others" { run.max_faulty(voters) + 1 } else { run.safe_quorum(voters) };
+        totals == [needed] && row.compared.voters.iter().all(is_voter)
+    } else if row.rule.name.ends_with(".majority") || has_operand("oldSize") {
+        totals.into_iter().eq(voter_sets.iter().map(Vec::len))
+    } else {
+        true
+    }
+}
+
+/// Checks the rows of each new combination of verdicts, and of a sample of the other steps.
+fn check_debugger_rows(run: &AuditedRun, timeline: &mut Timeline) -> Coverage {
+    const SAMPLE_INTERVAL: usize = 97;
+    let mut coverage = Coverage::new();
+    let mut seen_verdicts = BTreeSet::new();
+    let steps = (0..).zip(&run.records).filter(|(_, record)| !record.evaluations.is_empty());
+    for (index, (position, record)) in steps.enumerate() {
+        let is_manual = run.is_manual(record);
+        let mut is_new = false;
+        for evaluation in &record.evaluations {
+            is_new |= seen_verdicts.insert((&*evaluation.rule, evaluation.outcome as u8, is_manual));
+        }
+        let is_joint = record.evaluations.iter().any(|evaluation| evaluation.rule == "joint.majorities");
+        if !is_new && !is_joint && !index.is_multiple_of(SAMPLE_INTERVAL) {
+            continue;
+        }
+        let Some(step) = Step::starting_at(timeline, position).filter(|step| !step.is_byzantine) else { continue };
+        let voters_before = run.voter_sets(&timeline.view_at(step.before).nodes[&step.node]);
+        let voters_after = run.voter_sets(&timeline.view_at(step.after).nodes[&step.node]);
+        assert_eq!(step.unknown, 0, "{}: {record:?}", run.scenario.name);
+
+        for row in step.rules.iter().filter(|row| row.outcome.is_some()) {
+            let rule = row.rule.name.as_str();
+            let case = format!("{}, {} at {} µs, {rule}: {}", run.scenario.name, step.node, step.at.0, row.values);
+            assert_row_quotes_operands(row, record, &case);
+            let is_true = has_true_counts(run, row, &voters_before) || has_true_counts(run, row, &voters_after);
+            assert!(is_true, "{case}: the voters are {voters_before:?}, then {voters_after:?}");
+
+            let reason = rule_reason(row.rule, Some(&step), &View::default(), &[]);
+            if let Some((_, thresholds)) = reason.split_once(" For a cluster of ") {
+                let voters = &voters_before[0];
+                let max_faulty = run.max_faulty(voters);
+                let quorum = run.safe_quorum(voters);
+                assert_eq!(
+                    thresholds,
+                    format!("{}, f = {max_faulty} and a quorum is {quorum}.", voters.len()),
+                    "{case}"
+                );
             }
-            if matches!(record.body, Body::Event(_) | Body::DeadlineReached) {
-                let sentence = recording.explain(record).sentence;
-                assert!(!sentence.contains('{'), "seed {seed}: {sentence}");
+
+            if TIMEOUT_RULES.contains(&rule) {
+                assert_eq!(row.values.contains("fired manually"), is_manual, "{case}");
+            }
+            for (situation, is_met) in [
+                ("row: manual timeout", is_manual && TIMEOUT_RULES.contains(&rule) && step.at > Time(0)),
+                ("row: joint", rule == "joint.majorities"),
+                ("row: waived", row.outcome == Some(RuleOutcome::Waived)),
+            ] {
+                if is_met {
+                    coverage.insert(situation.into());
+                }
             }
         }
-
-        let reason = qualify("A quorum is correct.", &[], &view, &[]);
-        let liars = view.nodes.values().filter(|node| node.is_byzantine).count();
-        assert_eq!(reason.contains("no guarantee holds"), 3 * liars >= view.voters.len(), "seed {seed}: {reason}");
     }
+    coverage
+}
+
+/// Checks the debugger's rows and the inspector's sentences in `run`.
+pub(crate) fn check_statements(run: &AuditedRun) -> Coverage {
+    let name = &run.scenario.name;
+    let mut recording = Recording::from_records(run.records.clone());
+    let mut view = View::default();
+    for record in &run.records {
+        view.fold(record);
+        // At this moment the oracle knows of a commit that the followers do not.
+        if matches!(record.body, Body::Decided { .. }) {
+            assert_crash_keeps_knowledge(&view, record);
+        }
+        if matches!(record.body, Body::Event(_) | Body::DeadlineReached) {
+            let sentence = recording.explain(record).sentence;
+            assert!(!sentence.contains('{'), "{name}: {sentence}");
+            assert!(!run.is_manual(record) || !claims_waiting(&sentence), "{name}: {sentence}");
+        }
+    }
+
+    let reason = qualify("A quorum is correct.", &[], &view, &[]);
+    let liars = view.voters.iter().filter(|id| view.nodes[id].is_byzantine).count();
+    assert_eq!(reason.contains("no guarantee holds"), liars > run.max_faulty(&view.voters), "{name}: {reason}");
+    check_debugger_rows(run, &mut recording.timeline)
 }
 
 #[test]

@@ -3,6 +3,7 @@
 //! In order of priority, a caption is about a violation, a missing quorum, an episode that is recent or in progress, a
 //! lasting state such as a partition, or the current write. The first two and the lasting states come from the view.
 
+use quorumscope_core::membership::Membership;
 use quorumscope_core::record::{Endpoint, Role};
 use quorumscope_core::types::{LogIndex, NodeId, Time};
 
@@ -279,7 +280,14 @@ impl<'a> Moment<'a> {
     fn detail(&self, step: &Observation) -> Option<String> {
         let view = self.view;
         let detail = match step.kind {
-            Kind::AttackBegan => view_model::byzantine_voters(view)?.text,
+            Kind::AttackBegan => {
+                // The text for a tolerable number promises the protocol's guarantees.
+                let byzantine = view_model::byzantine_voters(view)?;
+                if self.conditions.has_rules_off && !byzantine.too_many {
+                    return None;
+                }
+                byzantine.text
+            }
             Kind::Elected if step.protocol == ProtocolName::Pbft => {
                 let (slot, reporters) = values::last_kept_batch(view, step.peer?, step.slot.term)?;
                 fill(wording::BATCH_KEPT, &Observation { slot, nodes: reporters, ..step.clone() }, view)
@@ -384,7 +392,7 @@ fn fill(template: &str, step: &Observation, view: &View) -> String {
             "number" => step.slot.number.text(),
             "value" => value(step, view),
             "rival" => rival(step, view),
-            "quorum" => quorum_size(view),
+            "quorum" => quorum_size(step, view).unwrap_or_else(|| wording::UNKNOWN_QUORUM.into()),
             "leader" => leader_title(step.protocol).into(),
             _ => return None,
         })
@@ -401,13 +409,36 @@ fn rival(step: &Observation, view: &View) -> String {
     label.unwrap_or_else(|| wording::UNKNOWN_RIVAL.into())
 }
 
-/// The size of a quorum: `3 of 5`.
-fn quorum_size(view: &View) -> String {
-    let members = view.members();
+/// The size of the quorum that `step` depends on: `3 of 5`. Returns `None` if the view does not have its voters.
+fn quorum_size(step: &Observation, view: &View) -> Option<String> {
+    let members = deciding_members(step, view)?;
     if members.is_joint() {
-        return wording::JOINT_QUORUM.into();
+        return Some(wording::JOINT_QUORUM.into());
     }
-    text!("{needed} of {voters}", needed = view.quorum_size(&members), voters = members.voters.len())
+    Some(text!("{needed} of {voters}", needed = view.quorum_size(&members), voters = members.voters.len()))
+}
+
+/// The configuration in which the votes of `step` are counted, if there is only one and the view has it.
+fn deciding_members(step: &Observation, view: &View) -> Option<Membership> {
+    if step.epoch != view.epoch {
+        return None;
+    }
+    match step.kind {
+        // A proposer or a candidate counts in its own configuration, which the leader need not share.
+        Kind::Proposed | Kind::PreVoted | Kind::Campaigned => {
+            let members_at = |id: &NodeId| Some(view.members_at(view.nodes.get(id)?));
+            let members = members_at(step.nodes.first()?)?;
+            let has_same_voters = |own: Membership| own.voters == members.voters && own.outgoing == members.outgoing;
+            if step.nodes.iter().all(|id| members_at(id).is_some_and(has_same_voters)) { Some(members) } else { None }
+        }
+        // The voters of the previous epoch have signed the state with which an epoch begins.
+        Kind::SnapshotSent => {
+            let epoch_start = view.nodes.get(step.nodes.first()?)?.epoch_proofs().last();
+            let is_initial_state = epoch_start.is_some_and(|proof| step.slot.number <= proof.checkpoint.sequence.0);
+            if is_initial_state { None } else { Some(view.members()) }
+        }
+        _ => Some(view.members()),
+    }
 }
 
 fn leader_title(protocol: ProtocolName) -> &'static str {

@@ -14,12 +14,12 @@ mod caption;
 mod observation;
 mod records;
 #[cfg(test)]
-mod tests;
+pub(super) mod tests;
 mod values;
 mod wording;
 
-use quorumscope_core::record::{Body, Record, Role};
-use quorumscope_core::types::{NodeId, Term, Time};
+use quorumscope_core::record::{Body, ConditionKind, Record, Role};
+use quorumscope_core::types::{NodeId, RecordId, Term, Time};
 
 pub use caption::{Caption, Conditions, RuleLink};
 pub use observation::Topic;
@@ -58,15 +58,26 @@ pub struct Narrator {
     episodes: Vec<Observation>,
     /// The latest votes of honest replicas for batches, oldest first.
     votes: Vec<(NodeId, Slot)>,
+    /// The latest command that fired a timer, or the step that it began.
+    manual_timeout: Option<RecordId>,
 }
 
 impl Narrator {
     /// Reads the record at `position`. `view` is the state before that record.
     pub fn observe(&mut self, position: u64, record: &Record, view: &View) {
-        if matches!(record.body, Body::Gap { .. }) {
-            self.votes.clear();
+        let follows_manual_timeout = record.cause.is_some() && record.cause == self.manual_timeout;
+        match record.body {
+            Body::Gap { .. } => self.votes.clear(),
+            Body::ConditionChanged { kind: ConditionKind::Timeout, .. } => self.manual_timeout = Some(record.id),
+            Body::DeadlineReached if follows_manual_timeout => self.manual_timeout = Some(record.id),
+            _ => {}
         }
-        let Some(observation) = records::observe(position, record, view) else { return };
+        let Some(mut observation) = records::observe(position, record, view) else { return };
+        // The leader believes that its followers or its disk are late, but no time has passed.
+        if observation.kind == Kind::SteppedDown && follows_manual_timeout {
+            observation = observation.with_label(records::MANUAL_TIMEOUT);
+        }
+
         if observation.kind.is_slot_phase() {
             self.observe_slot(observation, view);
         } else if observation.kind.topic() == Topic::Write {

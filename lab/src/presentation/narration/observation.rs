@@ -212,6 +212,8 @@ pub(super) struct Observation {
     pub(super) first_at: Time,
     /// The protocol that took the step. It is PBFT while the hybrid runs PBFT.
     pub(super) protocol: ProtocolName,
+    /// The epoch in which the step was taken. A replica that lags may be in an earlier one than the cluster.
+    pub(super) epoch: u64,
     pub(super) kind: Kind,
     pub(super) slot: Slot,
     /// The nodes that have taken the step so far, sorted.

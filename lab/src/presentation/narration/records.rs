@@ -23,6 +23,7 @@ use crate::view::{Liveness, NodeView, View};
 // The reasons for which a leader steps down. Each completes "because …".
 const NO_MAJORITY: &str = "no majority responds";
 const DISK_STALLED: &str = "its disk is stalled";
+pub(super) const MANUAL_TIMEOUT: &str = "its timer was fired manually";
 const REMOVED: &str = "it is no longer a voter";
 
 /// Returns the observation that `record` stands for, if any.
@@ -33,6 +34,7 @@ pub(super) fn observe(position: u64, record: &Record, view: &View) -> Option<Obs
         first_position: position,
         first_at: record.at,
         protocol: view.protocol_name(),
+        epoch: view.epoch,
         kind,
         slot: Slot::default(),
         nodes: record.node.into_iter().collect(),
@@ -141,6 +143,7 @@ fn observe_result(
 
 fn observe_event(event: &Event, step: Observation, id: NodeId, view: &View) -> Option<Observation> {
     let node = view.nodes.get(&id)?;
+    let step = Observation { epoch: node.epoch(), ..step };
     let observation = match event {
         Event::Raft(event) => observe_raft(event, step, id, view)?,
         Event::Paxos(event) => observe_paxos(event, step, node)?,

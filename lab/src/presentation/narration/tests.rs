@@ -1,14 +1,15 @@
 //! Checks the narrator against the nodes' state, in generated runs and in the situations that it must explain.
 
-use quorumscope_core::quorum::{byzantine_quorum, majority};
-use quorumscope_core::record::Detail;
+use std::collections::BTreeMap;
+
+use quorumscope_core::record::{Detail, Endpoint};
 use quorumscope_core::types::{LogIndex, TimeDelta};
-use quorumscope_testing::sweep;
 
 use super::*;
+use crate::presentation::lecture_tests::{AuditedRun, Coverage, claims_waiting, named_node, words};
 use crate::presentation::timeline::{MarkKind, Timeline};
 use crate::presentation::view_model::{entry_display, request_label};
-use crate::scenario::{Run, Scenario, lecture_run};
+use crate::scenario::Scenario;
 use crate::view::{Liveness, NodeView};
 
 /// About three message delays, as on the first screen.
@@ -22,19 +23,17 @@ struct NarratedRun {
 }
 
 impl NarratedRun {
-    fn new(scenario: &Scenario) -> Self {
-        let mut run = Run::new(scenario).expect("it can run");
-        run.run_to_end();
+    fn new(run: &AuditedRun) -> Self {
         let mut timeline = Timeline::new();
         let mut narrator = Narrator::default();
         timeline
-            .push_observed(run.take_records(), &mut |position, record, view| narrator.observe(position, record, view));
-        let conditions = Conditions { has_rules_off: !scenario.rules_off.is_empty(), is_weakened: false };
-        Self { timeline, narrator, conditions }
+            .push_observed(run.records.clone(), &mut |position, record, view| narrator.observe(position, record, view));
+        let has_rules_off = !run.scenario.rules_off.is_empty();
+        Self { timeline, narrator, conditions: Conditions { has_rules_off, is_weakened: run.is_weakened() } }
     }
 
     fn from_toml(toml: &str) -> Self {
-        Self::new(&Scenario::from_toml(toml).expect("it is a scenario"))
+        Self::new(&AuditedRun::new(&Scenario::from_toml(toml).expect("it is a scenario")))
     }
 
     /// The first position from `position` on at which a cursor can stop.
@@ -77,10 +76,6 @@ fn full_text(caption: &Caption) -> String {
     format!("{} {} {}", caption.headline, caption.detail, caption.principle)
 }
 
-fn words(text: &str) -> Vec<&str> {
-    text.split(|letter: char| !letter.is_alphanumeric() && letter != '=').collect()
-}
-
 /// Whether the node's log or its accepted proposals have an entry with this label.
 fn holds(view: &View, node: &NodeView, label: &str) -> bool {
     let accepted = (view.presentation().accepted_entries)(node);
@@ -88,120 +83,268 @@ fn holds(view: &View, node: &NodeView, label: &str) -> bool {
     entries.any(|entry| label.starts_with(&entry_display(entry.borrowed()).label))
 }
 
-/// Checks the facts of `step` against the state after its event. `actor` is the node that emitted the record.
-fn agrees_with_state(step: &Observation, actor: &NodeView, view: &View) -> bool {
+/// Whether `nodes` are a quorum for `actor`.
+fn is_quorum_for(run: &AuditedRun, actor: &NodeView, nodes: &[NodeId]) -> bool {
+    // Each instance of Paxos has its own voters, and the step that ends an epoch is counted in that epoch.
+    let has_changing_voters = run.scenario.protocol == ProtocolName::Paxos || actor.epoch() > 0;
+    let is_earlier_or_later_quorum =
+        || [run.initial_voters().to_vec(), run.final_voters()].chunks(1).any(|voters| run.is_quorum(voters, nodes));
+    run.is_quorum(&run.voter_sets(actor), nodes) || (has_changing_voters && is_earlier_or_later_quorum())
+}
+
+/// Checks the facts of a step that `actor` has taken against the state after its event.
+fn agrees_with_actor(run: &AuditedRun, step: &Observation, actor: &NodeView, view: &View) -> bool {
     let Slot { term, number, .. } = step.slot;
-    let voter_count = view.voters.len() as u32;
-    let quorum = if view.is_bft() { byzantine_quorum(voter_count) } else { majority(voter_count) } as usize;
+    let index = LogIndex(number);
+    let has_quorum = || is_quorum_for(run, actor, &step.others);
     let term_of = |id: &NodeId| view.nodes[id].status.term.within_instance();
-    let all_nodes_are = |liveness| step.nodes.iter().all(|id| view.nodes[id].liveness == liveness);
     let has_value = || {
-        let label = values::request_label(view, step.slot);
+        let label = step.label.clone().or_else(|| values::request_label(view, step.slot));
         // The hybrid keeps a batch outside its log until it commits.
         view.protocol_name() == ProtocolName::Hybrid || label.is_none_or(|label| holds(view, actor, &label))
     };
+    let replica = actor.status.detail.as_deref().and_then(Detail::pbft);
+    let slot = replica.and_then(|replica| replica.slots.iter().find(|slot| slot.sequence.0 == number));
+    // The step has ended an epoch or an instance of the hybrid, and the replica's state begins anew.
+    let has_left_instance = actor.epoch() != step.epoch || (step.protocol == ProtocolName::Pbft && replica.is_none());
 
     match (step.kind, step.protocol) {
-        (Kind::Committed, ProtocolName::Raft) => actor.status.commit >= LogIndex(number) && has_value(),
+        (Kind::EpochBegan, _) => actor.epoch() == number && run.voter_sets(actor) == [step.others.clone()],
+        (Kind::Prepared | Kind::Committed, ProtocolName::Pbft) if has_left_instance => has_quorum(),
+        _ if has_left_instance => true,
+
+        (Kind::Proposed, ProtocolName::Raft) => actor.term_at(index) == Some(term) && has_value(),
+        (Kind::Committed, ProtocolName::Raft) => actor.status.commit >= index && has_value(),
         (Kind::Proposed | Kind::Accepted, ProtocolName::Raft | ProtocolName::Pbft) => has_value(),
         (Kind::Prepared, ProtocolName::Pbft) => {
-            let Some(Detail::Pbft(replica)) = actor.status.detail.as_deref() else {
-                return step.others.len() == quorum;
-            };
-            let slot = replica.slots.iter().find(|slot| slot.sequence.0 == number);
-            step.others.len() == quorum && slot.is_some_and(|slot| slot.prepared && slot.hash == step.slot.hash)
+            has_quorum() && slot.is_some_and(|slot| slot.prepared && slot.hash == step.slot.hash)
         }
-        (Kind::Prepared | Kind::OneRivalPrepared, _) | (Kind::Committed, ProtocolName::Paxos) => {
-            step.others.len() >= quorum
-        }
+        (Kind::Committed, ProtocolName::Pbft) => has_quorum() && slot.is_none_or(|slot| slot.committed),
+        (Kind::Prepared | Kind::OneRivalPrepared, _) | (Kind::Committed, ProtocolName::Paxos) => has_quorum(),
+
         (Kind::Campaigned | Kind::Voted | Kind::EnteredView, _) | (Kind::LeftView, ProtocolName::Pbft) => {
             step.nodes.iter().all(|id| view.nodes[id].liveness != Liveness::Up || term_of(id) >= term)
         }
         (Kind::Elected, ProtocolName::HotStuff) => actor.status.term.within_instance() >= term,
         (Kind::Elected, _) => {
-            let has_quorum = step.protocol == ProtocolName::Hybrid || step.others.len() >= quorum;
-            has_quorum
-                && step.peer.is_some_and(|id| view.nodes[&id].status.role == Role::Leader && term_of(&id) == term)
+            let leads = |id: NodeId| view.nodes[&id].status.role == Role::Leader && term_of(&id) == term;
+            (step.protocol == ProtocolName::Hybrid || has_quorum()) && step.peer.is_some_and(leads)
         }
         (Kind::SteppedDown, _) => actor.status.role != Role::Leader,
-        (Kind::SnapshotSent, ProtocolName::Raft | ProtocolName::Paxos) => {
-            actor.snapshot.as_ref().is_some_and(|snapshot| snapshot.index >= LogIndex(number))
+        (Kind::EntriesRemoved, _) => step.label.is_none() || actor.term_at(index) != Some(term),
+
+        (Kind::Compacted | Kind::SnapshotSent | Kind::SnapshotInstalled, ProtocolName::Raft | ProtocolName::Paxos) => {
+            actor.snapshot.as_ref().is_some_and(|snapshot| snapshot.index >= index)
         }
-        (Kind::Stopped | Kind::LeaderStopped, _) => all_nodes_are(Liveness::Crashed),
-        (Kind::Restarted, _) => all_nodes_are(Liveness::Up),
-        (Kind::AttackBegan | Kind::BothRivalsPrepared, _) => step.nodes.iter().all(|id| view.nodes[id].is_byzantine),
-        (Kind::Equivocated | Kind::OffenceProven, _) => step.peer.is_none_or(|id| view.nodes[&id].is_byzantine),
+        (Kind::Compacted, _) => has_quorum() && replica.is_none_or(|replica| replica.stable.0 >= number),
+        (Kind::CheckpointSigned | Kind::SnapshotInstalled, ProtocolName::Pbft) => {
+            replica.is_some_and(|replica| replica.executed.0 >= number)
+        }
+        (Kind::SnapshotSent, ProtocolName::Pbft) => replica.is_some_and(|replica| replica.executed.0 < number),
         _ => true,
     }
 }
 
-/// Checks that a caption is complete, and that each name, value and quorum in it exists in `view`.
-fn assert_well_formed(caption: &Caption, view: &View) {
-    let text = full_text(caption);
-    assert!(caption.headline.ends_with('.') && !text.contains(['{', '}']), "{}: {text}", view.name);
-    assert!(!text.contains("took a step"), "{}: {text}", view.name);
-    assert!(caption.phases.is_empty() || caption.phase < caption.phases.len(), "{}: {text}", view.name);
-
-    let requests = view.clients.values().flat_map(|client| &client.operations);
-    let values: Vec<String> = requests.map(|request| request_label(&request.operation)).collect();
-    let voter_count = view.voters.len() as u32;
-    let quorum = if view.is_bft() { byzantine_quorum(voter_count) } else { majority(voter_count) };
-    for word in words(&text) {
-        if let Some(Ok(id)) = word.strip_prefix('n').map(str::parse) {
-            assert!(view.nodes.contains_key(&NodeId(id)), "{}: {text}", view.name);
+/// Checks the facts of a fault, of a lie or of a client's step against the state after its event.
+fn agrees_with_cluster(step: &Observation, view: &View) -> bool {
+    let all_nodes_are = |liveness| step.nodes.iter().all(|id| view.nodes[id].liveness == liveness);
+    let is_cut = |from: &NodeId, to: &NodeId| view.cut.contains(&(Endpoint::Node(*from), Endpoint::Node(*to)));
+    match step.kind {
+        Kind::Requested | Kind::Retried | Kind::Answered => {
+            let (client, number) = step.request.expect("the step names a request");
+            let request = view.clients[&client].operations.iter().rfind(|request| request.number == number);
+            request.is_some_and(|request| {
+                step.label == Some(request_label(&request.operation))
+                    && request.completion.is_some() == (step.kind == Kind::Answered)
+            })
         }
-        assert!(!word.contains('=') || values.iter().any(|value| value == word), "{}: {text}", view.name);
-    }
-    for phrase in words(&caption.principle).windows(3) {
-        if let [needed, "of", all] = phrase
-            && let (Ok(needed), Ok(all)) = (needed.parse::<u32>(), all.parse::<u32>())
-        {
-            assert_eq!((needed, all), (quorum, voter_count), "{}: {text}", view.name);
+        Kind::Stopped | Kind::LeaderStopped if step.label.as_deref() == Some("halted") => {
+            all_nodes_are(Liveness::Halted)
         }
+        Kind::Stopped | Kind::LeaderStopped => all_nodes_are(Liveness::Crashed),
+        Kind::Restarted => all_nodes_are(Liveness::Up),
+        Kind::Partitioned => step.nodes.iter().all(|node| step.others.iter().all(|other| is_cut(node, other))),
+        Kind::Healed => view.cut.is_empty(),
+        Kind::AttackBegan | Kind::BothRivalsPrepared => step.nodes.iter().all(|id| view.nodes[id].is_byzantine),
+        Kind::Equivocated | Kind::OffenceProven => step.peer.is_none_or(|id| view.nodes[&id].is_byzantine),
+        Kind::Violated => view.violations.iter().any(|violation| step.label.as_deref() == Some(&*violation.property)),
+        _ => true,
     }
 }
 
-fn assert_steps_agree_with_state(run: &mut NarratedRun) {
-    let mut steps = [run.narrator.writes.clone(), run.narrator.episodes.clone()].concat();
+/// Whether each name and number in `headline` is the fact of `step` that the words around it announce.
+fn quotes_step(headline: &str, step: &Observation) -> bool {
+    let Slot { term, number, .. } = step.slot;
+    let is_involved = |id| step.nodes.contains(&id) || step.others.contains(&id) || step.peer == Some(id);
+    let headline_words = words(headline);
+    for (index, word) in headline_words.iter().enumerate() {
+        let Ok(shown) = word.parse::<u64>() else { continue };
+        let is_true = match &headline_words[..index] {
+            [.., "up", "on", "view"] | [.., "the", "primary", "of", "view"] => shown + 1 == term.0,
+            [.., "term" | "view" | "ballot"] => shown == term.0,
+            [.., "with" | "has" | "of"] => shown == step.others.len() as u64,
+            // The number of further requests in a batch.
+            [.., "and"] => true,
+            _ => shown == number,
+        };
+        if !is_true {
+            return false;
+        }
+    }
+    headline_words.into_iter().filter_map(named_node).all(is_involved)
+}
+
+/// Checks that a caption is complete, and that each name and value in it exists in `view`.
+fn assert_well_formed(caption: &Caption, view: &View, requests: &[String], case: &str) {
+    let text = full_text(caption);
+    assert!(caption.headline.ends_with('.') && !text.contains(['{', '}']), "{case}");
+    assert!(!text.contains("took a step"), "{case}");
+    assert!(caption.phases.is_empty() || caption.phase < caption.phases.len(), "{case}");
+    for word in words(&text) {
+        assert!(named_node(word).is_none_or(|id| view.nodes.contains_key(&id)), "{case}");
+        assert!(!word.contains('=') || requests.iter().any(|request| request == word), "{case}");
+    }
+}
+
+/// Whether the quorums, the voters and the nodes without a quorum that `caption` names are those of `voter_sets`.
+fn fits_voters(run: &AuditedRun, caption: &Caption, voter_sets: &[Vec<NodeId>], view: &View) -> bool {
+    let text = full_text(caption);
+    for phrase in words(&text).windows(4) {
+        if let [verb, count, "of", total] = phrase
+            && let Ok(count) = count.parse::<usize>()
+            && let Ok(total) = total.parse::<usize>()
+        {
+            let [voters] = voter_sets else { return false };
+            // "Up to 1 of 4 can be tolerated", or "only 1 of 4 can be tolerated".
+            let is_tolerance = text.contains(&format!("{verb} {count} of {total} can be tolerated"));
+            let expected_count = if is_tolerance { run.max_faulty(voters) } else { run.safe_quorum(voters) };
+            if count != expected_count || total != voters.len() {
+                return false;
+            }
+        }
+    }
+    if text.contains(wording::JOINT_QUORUM) && voter_sets.len() != 2 {
+        return false;
+    }
+
+    let named_nodes = |text: &str| words(text).into_iter().filter_map(named_node).collect::<Vec<_>>();
+    if caption.headline == wording::JOINT {
+        return matches!(voter_sets, [old, new] if named_nodes(&caption.detail) == [&new[..], old].concat());
+    }
+    let Some(claim) = text.split(". ").find(|sentence| sentence.contains("cannot reach a quorum")) else { return true };
+    named_nodes(claim).into_iter().all(|id| {
+        let mut reachable: Vec<NodeId> = view.nodes.keys().copied().collect();
+        reachable.retain(|other| view.nodes[other].liveness == Liveness::Up);
+        reachable.retain(|other| !view.cut.contains(&(Endpoint::Node(id), Endpoint::Node(*other))));
+        !run.is_quorum(voter_sets, &reachable)
+    })
+}
+
+/// Checks each step against the state after its event, and the caption of that moment.
+fn check_steps(run: &AuditedRun, narrated: &mut NarratedRun, coverage: &mut Coverage) {
+    let operations = narrated.timeline.end_view().clients.values().flat_map(|client| &client.operations);
+    let requests: Vec<String> = operations.map(|request| request_label(&request.operation)).collect();
+    let mut steps = [narrated.narrator.writes.clone(), narrated.narrator.episodes.clone()].concat();
     steps.sort_by_key(|step| step.position);
+    // The kind and the node of each step so far, with the voters that this node had.
+    let mut actors = BTreeMap::new();
+
     for step in steps {
         if let (Some(paper), Some(rule)) = (step.protocol.paper(), wording::phrase(&step).rule) {
             assert!(rule.is_empty() || paper.rule(rule).is_some(), "{rule}");
         }
-        let actor = run.timeline.record(step.position).and_then(|record| record.node);
-        let position = run.event_end(step.position + 1);
-        let caption = run.caption_at(position);
-        let view = run.timeline.view_at(position);
-        assert_well_formed(&caption, view);
-        if let Some(actor) = actor {
-            let headline = caption::headline(&step, view, run.conditions);
-            assert!(agrees_with_state(&step, &view.nodes[&actor], view), "{}: {headline}: {step:?}", view.name);
+        let record = &run.records[step.position as usize];
+        let position = narrated.event_end(step.position + 1);
+        let caption = narrated.caption_at(position);
+        let view = narrated.timeline.view_at(position);
+
+        let headline = caption::headline(&step, view, narrated.conditions);
+        let case = format!("{} at {} µs: {headline}", view.name, view.at.0);
+        assert!(quotes_step(&headline, &step) && agrees_with_cluster(&step, view), "{case}: {step:?}");
+        if let Some(id) = record.node {
+            let actor = &view.nodes[&id];
+            assert!(agrees_with_actor(run, &step, actor, view), "{case}: {step:?}: {:?}", actor.status);
+            actors.insert(step.position, (step.kind, id, run.voter_sets(actor)));
+        }
+        if run.is_manual(record) && step.at > Time(0) {
+            assert!(!claims_waiting(&headline), "{case}");
+            coverage.insert("caption: manual timeout".into());
+        }
+
+        let case = format!("{} at {} µs: {}", view.name, view.at.0, full_text(&caption));
+        assert_well_formed(&caption, view, &requests, &case);
+        // A node's step is counted among its own voters. Any other caption may use those of any node.
+        let configurations = match caption.rule.and_then(|link| actors.get(&link.position)) {
+            Some((_, _, voter_sets)) if view.is_bft() && !caption.detail.contains("reach") => vec![voter_sets.clone()],
+            Some((Kind::Proposed | Kind::Campaigned, id, _)) if caption.detail.is_empty() => {
+                vec![run.voter_sets(&view.nodes[id])]
+            }
+            Some(_) | None => view.nodes.values().map(|node| run.voter_sets(node)).collect(),
+        };
+        let is_true = configurations.iter().any(|voter_sets| fits_voters(run, &caption, voter_sets, view));
+        assert!(is_true, "{case}: the voters are {configurations:?}");
+
+        if narrated.conditions.has_rules_off {
+            assert!(!case.contains("guarantees still hold") && !case.contains("The lie fails"), "{case}");
+            coverage.insert("caption: rules off".into());
+        }
+        if caption.principle.contains(wording::JOINT_QUORUM) {
+            coverage.insert("caption: joint".into());
+        }
+        if view.epoch > 0 {
+            coverage.insert("caption: later epoch".into());
         }
     }
 }
 
-/// The timeline finds its marks in the nodes' statuses and in the events' descriptions, without the narrator.
-fn assert_marks_are_narrated(run: &mut NarratedRun) {
-    for mark in run.timeline.marks().to_vec() {
+/// Checks that each leader change, snapshot transfer and violation has an episode and is the main event. The timeline
+/// finds its marks in the nodes' statuses and in the events' descriptions, without the narrator.
+fn check_marks(narrated: &mut NarratedRun, coverage: &mut Coverage) {
+    let rotates_leaders = narrated.timeline.end_view().presentation().rotates_leaders;
+    for mark in narrated.timeline.marks().to_vec() {
         let topics: &[Topic] = match mark.kind {
             // The first primary needs no election, and a reconfiguration names the next one.
             MarkKind::Leader if mark.at > Time(0) => &[Topic::LeaderChange, Topic::Reconfiguration],
+            MarkKind::Election if rotates_leaders => &[Topic::LeaderChange],
             MarkKind::SnapshotInstalled => &[Topic::SnapshotTransfer],
             MarkKind::Violation => &[Topic::Violation],
             _ => continue,
         };
-        let position = run.event_end(mark.position);
-        let caption = run.caption_at(position);
-        let view = run.timeline.view_at(position);
-        // The narrator does not take a Byzantine node's word that it has installed a state or has switched to PBFT.
+        let position = narrated.event_end(mark.position);
+        let caption = narrated.caption_at(position);
+        let view = narrated.timeline.view_at(position);
+        // The narrator does not take a Byzantine node's word, unless the others follow it as their leader.
         let is_byzantine = mark.node.is_some_and(|id| view.nodes[&id].is_byzantine);
-        let may_follow_switch = mark.kind == MarkKind::Leader && view.protocol_name() == ProtocolName::Hybrid;
-        if is_byzantine && (mark.kind == MarkKind::SnapshotInstalled || may_follow_switch) {
+        let is_credible = mark.kind == MarkKind::Leader && view.protocol_name() != ProtocolName::Hybrid;
+        if is_byzantine && !is_credible && mark.kind != MarkKind::Violation {
             continue;
         }
-        let episodes = run.narrator.episodes(position, usize::MAX, view, run.conditions);
+
+        let steps = before(&narrated.narrator.episodes, position);
+        let has_step = match (mark.kind, mark.node) {
+            (MarkKind::Leader, Some(id)) => {
+                let term = view.nodes[&id].status.term.within_instance();
+                let is_election =
+                    |step: &Observation| step.kind == Kind::Elected && step.peer == Some(id) && step.slot.term == term;
+                let is_reconfiguration = |step: &Observation| step.kind.topic() == Topic::Reconfiguration;
+                steps.iter().any(|step| is_election(step) || (term == Term(0) && is_reconfiguration(step)))
+            }
+            (MarkKind::SnapshotInstalled, Some(id)) => steps
+                .iter()
+                .any(|step| step.kind == Kind::SnapshotInstalled && step.at == mark.at && step.nodes == [id]),
+            (MarkKind::Violation, _) => view.violations.iter().all(|violation| {
+                steps
+                    .iter()
+                    .any(|step| step.kind == Kind::Violated && step.label.as_deref() == Some(&*violation.property))
+            }),
+            _ => steps.iter().any(|step| step.kind == Kind::LeftView && step.at == mark.at),
+        };
+        let episodes = narrated.narrator.episodes(position, usize::MAX, view, narrated.conditions);
         let is_listed = episodes.iter().any(|episode| topics.contains(&episode.topic));
-        assert!(is_listed, "{}: {mark:?} is not among {episodes:?}", view.name);
+        // Only the first violation of a property is listed.
+        let is_first = |step: &Observation| step.kind == Kind::Violated && step.at == mark.at;
+        let is_repetition = mark.kind == MarkKind::Violation && !steps.iter().any(is_first);
+        assert!(has_step && (is_listed || is_repetition), "{}: {mark:?} is not among {episodes:?}", view.name);
 
         let is_main_event = caption.topic >= topics.iter().copied().min();
         assert!(is_main_event, "{}: {mark:?} has the caption {caption:?}", view.name);
@@ -209,16 +352,17 @@ fn assert_marks_are_narrated(run: &mut NarratedRun) {
             let leader = mark.node.expect("a leader").to_string();
             assert!(words(&caption.headline).contains(&leader.as_str()), "{}: {mark:?}: {caption:?}", view.name);
         }
+        coverage.insert(format!("mark: {:?}", mark.kind));
     }
 }
 
-#[test]
-fn captions_agree_with_generated_runs() {
-    for seed in sweep::seeds(0..300) {
-        let mut run = NarratedRun::new(&lecture_run(seed));
-        assert_steps_agree_with_state(&mut run);
-        assert_marks_are_narrated(&mut run);
-    }
+/// Checks what the narrator says about `run`.
+pub(crate) fn check_captions(run: &AuditedRun) -> Coverage {
+    let mut narrated = NarratedRun::new(run);
+    let mut coverage = Coverage::new();
+    check_steps(run, &mut narrated, &mut coverage);
+    check_marks(&mut narrated, &mut coverage);
+    coverage
 }
 
 /// A short run with one write, and `steps` before it.
@@ -304,6 +448,41 @@ fn snapshot_is_narrated_from_compaction_to_installation() {
 fn rule_that_is_off_removes_the_principles() {
     let mut run = one_write("raft", 3, "set x = 1", "[rules]\n'raft.one-vote-per-term' = false");
     assert!(run.captions().iter().all(|caption| caption.principle.is_empty()));
+}
+
+#[test]
+fn rule_that_is_off_removes_the_promise_to_tolerate_a_liar() {
+    let lie = "[[step]]\nat = '1ms'\nbyzantine = { node = 'n4', as = ['withhold'] }";
+    one_write("pbft", 4, "set x = 1", lie).assert_says(&["all guarantees still hold"]);
+    let captions = one_write("pbft", 4, "set x = 1", &format!("rules = {{ 'pbft.quorum' = false }}\n{lie}")).captions();
+    assert!(captions.iter().all(|caption| !caption.detail.contains("guarantees")), "{captions:#?}");
+}
+
+#[test]
+fn manual_timeout_does_not_blame_the_followers() {
+    let timeouts = "[[step]]\nat = '900ms'\ntimeout = 'foremost'\n".repeat(40);
+    for protocol in ["raft", "paxos"] {
+        one_write(protocol, 3, "set x = 1", &timeouts).assert_says(&["because its timer was fired manually"]);
+    }
+}
+
+/// n3 has the joint configuration and is cut off, while the leader goes on to the new one.
+#[test]
+fn candidate_counts_in_its_own_configuration() {
+    let mut run = NarratedRun::from_toml(
+        "protocol = 'raft'\nnodes = 4\nvoters = 3\nuntil = '500ms'\nnetwork.latency = '10ms'\ndisk = '1ms'\n\
+         protocol-config = { election_timeout = ['10s', '20s'], pre_vote = false, check_quorum = false }\n\
+         step = [
+             { at = '1ms', timeout = 'n1' },
+             { at = '100ms', members = { add = 'n4' } },
+             { at = '300ms', members = { promote = 'n4' } },
+             { at = '315ms', partition = [['n3'], ['rest']] },
+             { at = '450ms', timeout = 'n3' },
+         ]",
+    );
+    let captions = run.captions();
+    let campaign = captions.iter().find(|caption| caption.headline.starts_with("n3 became candidate"));
+    assert!(campaign.is_some_and(|caption| caption.principle.contains(wording::JOINT_QUORUM)), "{captions:#?}");
 }
 
 #[test]

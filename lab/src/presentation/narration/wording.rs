@@ -51,6 +51,7 @@ pub(super) const LIE_FAILS: &str = "The lie fails: only {value} has {votes}";
 pub(super) const UNKNOWN_LEADER: &str = "The leader";
 pub(super) const UNKNOWN_VALUE: &str = "one proposal";
 pub(super) const UNKNOWN_RIVAL: &str = "another proposal";
+pub(super) const UNKNOWN_QUORUM: &str = "enough";
 pub(super) const JOINT_QUORUM: &str = "most old and most new";
 
 const LEADER_STOPPED: &str = "The {leader}, {nodes}, {value}";

@@ -20,7 +20,7 @@ mod outcomes;
 mod replication;
 mod tally;
 #[cfg(test)]
-mod tally_tests;
+pub(super) mod tally_tests;
 #[cfg(test)]
 mod tests;
 mod threat;

@@ -10,41 +10,51 @@ use quorumscope_core::rules::Rule;
 use quorumscope_core::types::{NodeId, Sequence, Term};
 
 use super::board_tests::run_and_inspect;
-use super::{NewViewTable, Report, Seat, SeatRow, Standing, Tally, Topic, VotePhase, new_view_table, tally};
+use super::{
+    NewViewTable, Report, Seat, SeatRow, Standing, Tally, Topic, VotePhase, new_view_table, request_label, tally,
+};
+use crate::presentation::lecture_tests::{AuditedRun, Coverage, words};
 use crate::protocols::ProtocolName;
 use crate::protocols::pbft::batches;
-use crate::scenario::{Run, Scenario, lecture_run};
+use crate::scenario::Scenario;
 use crate::view::{Content, NodeView, View};
 
 /// Identifies a PBFT vote by its receiver, its sender, whether it is a commit, its view and its sequence number.
 type VoteKey = (NodeId, NodeId, bool, Term, Sequence);
 
 /// Follows a run, and checks a node's tally whenever its status changes.
-#[derive(Default)]
-struct Audit {
+struct Audit<'a> {
+    run: &'a AuditedRun,
     view: View,
-    is_weakened: bool,
     delivered_votes: BTreeMap<VoteKey, Vec<Hash256>>,
-    /// The labels of the rows that have been checked, so that a test can tell that it has seen them.
-    seen_labels: BTreeSet<String>,
+    /// The labels of the requests that the clients have sent.
+    requests: BTreeSet<String>,
+    /// Includes the labels of the rows that have been checked.
+    coverage: Coverage,
 }
 
-impl Audit {
-    fn of_run(scenario: &Scenario, is_weakened: bool) -> Self {
-        let mut audit = Self { is_weakened, ..Self::default() };
-        let mut run = Run::new(scenario).expect("the scenario is valid");
-        run.set_lenient(true);
-        run.run_until(scenario.until);
-        for record in &run.take_records() {
-            audit.note_delivery(record);
-            audit.view.fold(record);
-            if let (Body::Status(_), Some(id)) = (&record.body, record.node) {
-                audit.check_node(id);
-            }
+/// Checks each tally and each table of a new view that `run` shows.
+pub(crate) fn check_tallies(run: &AuditedRun) -> Coverage {
+    let mut audit = Audit {
+        run,
+        view: View::default(),
+        delivered_votes: BTreeMap::new(),
+        requests: BTreeSet::new(),
+        coverage: Coverage::new(),
+    };
+    for record in &run.records {
+        audit.note_delivery(record);
+        audit.view.fold(record);
+        match (&record.body, record.node) {
+            (Body::RequestSent { operation, .. }, _) => _ = audit.requests.insert(request_label(operation)),
+            (Body::Status(_), Some(id)) => audit.check_node(id),
+            _ => {}
         }
-        audit
     }
+    audit.coverage
+}
 
+impl Audit<'_> {
     fn note_delivery(&mut self, record: &Record) {
         let Body::Delivered { message } = record.body else { return };
         let Some(key) = self.view.resolve_copy(message, record.at) else { return };
@@ -64,16 +74,18 @@ impl Audit {
         let case = format!("{}, {id} at {} µs", view.name, view.at.0);
         if let Some(table) = new_view_table(view, id) {
             check_table(&table, node, &case);
-            self.seen_labels.insert("table".into());
+            self.coverage.insert("table".into());
         }
-        let Some(tally) = tally(view, id, None, self.is_weakened) else {
-            assert!(!matches!(node.status.role, Role::Candidate), "{case}: a candidate has no tally");
+        let Some(tally) = tally(view, id, None, self.run.is_weakened()) else {
+            let is_counting = !node.is_byzantine && node.epoch() == view.epoch;
+            assert!(!is_counting || node.status.role != Role::Candidate, "{case}: a candidate has no tally");
             return;
         };
         let case = format!("{case}: {tally:?}");
         assert!(!node.is_byzantine && !tally.subject.is_empty(), "{case}");
 
-        self.check_numbers(&tally, &case);
+        self.check_subject(&tally, node, &case);
+        self.check_numbers(&tally, node, &case);
         match node.status.detail.as_deref() {
             None | Some(Detail::Paxos(_)) => check_candidate(&tally, node, &case),
             Some(Detail::Pbft(replica)) => self.check_replica(id, &tally, replica, &case),
@@ -92,27 +104,52 @@ impl Audit {
         }
         for row in tally.rows {
             if row.seats.iter().any(|(_, seat)| *seat == Seat::OtherVote) {
-                self.seen_labels.insert("other vote".into());
+                self.coverage.insert("other vote".into());
             }
-            self.seen_labels.insert(row.label);
+            self.coverage.insert(row.label);
+        }
+        if view.epoch > 0 {
+            self.coverage.insert("tally: later epoch".into());
+        }
+        if self.run.is_weakened() {
+            self.coverage.insert("tally: weakened".into());
         }
     }
 
-    /// Computes the quorum from the papers' formulas, and compares the standing with the seats.
-    fn check_numbers(&self, tally: &Tally, case: &str) {
-        let voter_count = self.view.voters.len() as u32;
-        let max_faulty = if self.view.is_bft() { (voter_count - 1) / 3 } else { 0 };
-        let quorum = (voter_count + max_faulty) / 2 + 1 - u32::from(self.is_weakened);
-        for row in &tally.rows {
-            assert!(row.seats.iter().map(|(voter, _)| voter).eq(&self.view.voters), "{case}");
-            assert_eq!(row.needed, if row.label == "alarms" { max_faulty + 1 } else { quorum }, "{case}");
+    /// Compares the subject with the node's term and with the clients' requests.
+    fn check_subject(&self, tally: &Tally, node: &NodeView, case: &str) {
+        let subject = words(&tally.subject);
+        for request in subject.iter().filter(|word| word.contains('=')) {
+            assert!(self.requests.contains(*request), "{case}");
+        }
+        if tally.topic == Topic::Leader {
+            let term = node.status.term.within_instance().0 + u64::from(node.status.role == Role::PreCandidate);
+            assert_eq!(subject[1], term.to_string(), "{case}");
+        }
+    }
+
+    /// Compares the seats with the node's voters, and the standing with the seats.
+    fn check_numbers(&self, tally: &Tally, node: &NodeView, case: &str) {
+        let voter_sets = self.run.voter_sets(node);
+        assert!(tally.rows.len() >= voter_sets.len(), "{case}: the voters are {voter_sets:?}");
+        for (row, voters) in tally.rows.iter().zip(voter_sets.iter().cycle()) {
+            assert!(row.seats.iter().map(|(voter, _)| voter).eq(voters), "{case}: the voters are {voter_sets:?}");
+            let needed = if row.label == "alarms" { self.run.max_faulty(voters) + 1 } else { self.run.quorum(voters) };
+            assert_eq!(row.needed as usize, needed, "{case}");
         }
 
-        let first_row = &tally.rows[0];
+        // Each half of a joint configuration must have a quorum.
+        let deciding_rows = &tally.rows[..voter_sets.len()];
+        let short_row = deciding_rows.iter().find(|row| counted(row).len() < row.needed as usize);
         match tally.standing {
             Standing::Short { has, needs, .. } => {
-                assert!(has < needs && has as usize == counted(first_row).len() && needs == first_row.needed, "{case}");
+                assert_eq!(
+                    Some((has as usize, needs)),
+                    short_row.map(|row| (counted(row).len(), row.needed)),
+                    "{case}"
+                );
             }
+            Standing::Reached(_) if deciding_rows.len() > 1 => assert_eq!(short_row, None, "{case}"),
             Standing::Reached(_) | Standing::Conflict => {
                 // A peer's commit certificate reaches the hard state only when its batch is executed.
                 let lacks_certificate =
@@ -127,6 +164,7 @@ impl Audit {
         let sequence = match tally.topic {
             Topic::Batch(sequence) if tally.rows.len() == 2 => sequence,
             Topic::Checkpoint => {
+                assert_eq!(tally.subject, format!("checkpoint {}", replica.checkpoint.0), "{case}");
                 assert_eq!(counted(&tally.rows[0]), replica.checkpoint_signers, "{case}");
                 assert_eq!(
                     tally.standing == Standing::Reached("stable"),
@@ -148,15 +186,15 @@ impl Audit {
         assert_eq!(tally.standing == Standing::Reached("prepared"), slot.prepared && !slot.committed, "{case}");
         assert_eq!(tally.standing == Standing::Reached("committed"), slot.committed, "{case}");
 
+        let counts_any_digest = self.run.scenario.rules_off.contains(&Rule::PbftVotesMatchDigest);
+        let counts = |digest: &Hash256| counts_any_digest || slot.hash.is_none_or(|own| own == *digest);
         for row in &tally.rows {
             let is_commit = row.phase == Some(VotePhase::Commit);
             for (voter, seat) in &row.seats {
                 let key = (id, *voter, is_commit, replica.view, sequence);
                 let digests = self.delivered_votes.get(&key).cloned().unwrap_or_default();
                 let is_true = match seat {
-                    Seat::Vote => {
-                        *voter == id || digests.iter().any(|digest| slot.hash.is_none_or(|own| own == *digest))
-                    }
+                    Seat::Vote => *voter == id || digests.iter().any(counts),
                     Seat::OtherVote => digests.iter().any(|digest| Some(*digest) != slot.hash),
                     Seat::Proposal => Some(*voter) == replica.primary && !is_commit,
                     Seat::Empty => true,
@@ -173,7 +211,7 @@ fn counted(row: &SeatRow) -> Vec<NodeId> {
 }
 
 fn check_candidate(tally: &Tally, node: &NodeView, case: &str) {
-    for (voter, seat) in &tally.rows[0].seats {
+    for (voter, seat) in tally.rows.iter().flat_map(|row| &row.seats) {
         assert_eq!(*seat == Seat::Vote, node.status.votes.contains(&(*voter, true)), "{case}");
         assert_eq!(*seat == Seat::Rejection, node.status.votes.contains(&(*voter, false)), "{case}");
     }
@@ -201,22 +239,11 @@ fn check_table(table: &NewViewTable, primary: &NodeView, case: &str) {
 }
 
 #[test]
-fn tallies_of_lecture_runs_match_node_state() {
-    let mut seen_labels = BTreeSet::new();
-    for seed in crate::sweep::seeds(0..300) {
-        seen_labels.append(&mut Audit::of_run(&lecture_run(seed), false).seen_labels);
-    }
-    for label in ["prepare", "commit", "signed by", "votes", "promises", "ack"] {
-        assert!(seen_labels.contains(label), "no run shows {label}: {seen_labels:?}");
-    }
-}
-
-#[test]
 fn weakened_tallies_need_one_vote_less() {
     for (protocol, rule) in [(ProtocolName::Raft, Rule::MajorityQuorum), (ProtocolName::Pbft, Rule::PbftQuorum)] {
         let document = format!("protocol = '{}'\nnodes = 5\nuntil = '500ms'\n[[client]]\nid = 'c1'", protocol.name());
         let scenario = Scenario { rules_off: vec![rule], ..Scenario::from_toml(&document).expect("a scenario") };
-        assert!(!Audit::of_run(&scenario, true).seen_labels.is_empty());
+        assert!(check_tallies(&AuditedRun::new(&scenario)).contains("tally: weakened"));
     }
 }
 
@@ -228,8 +255,8 @@ fn lie_and_view_change_match_node_state() {
     for (document, label) in
         [(TWO_FACED_PRIMARY, "other vote"), (SILENT_PRIMARY, "asked by"), (SILENT_PRIMARY, "table")]
     {
-        let audit = Audit::of_run(&Scenario::from_toml(document).expect("a scenario"), false);
-        assert!(audit.seen_labels.contains(label), "{label}: {:?}", audit.seen_labels);
+        let coverage = check_tallies(&AuditedRun::new(&Scenario::from_toml(document).expect("a scenario")));
+        assert!(coverage.contains(label), "{label}: {coverage:?}");
     }
 }
 

@@ -8,7 +8,7 @@ mod explore;
 pub(crate) mod messages;
 pub(super) mod new_view;
 #[cfg(test)]
-mod paper_tests;
+pub(crate) mod paper_tests;
 pub(crate) mod phases;
 pub(crate) mod picture;
 pub(crate) mod present;

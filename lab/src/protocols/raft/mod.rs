@@ -6,7 +6,7 @@ mod explanation;
 mod explore;
 pub(crate) mod messages;
 #[cfg(test)]
-mod paper_tests;
+pub(crate) mod paper_tests;
 pub(crate) mod phases;
 mod picture;
 pub(crate) mod present;

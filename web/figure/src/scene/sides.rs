@@ -5,13 +5,9 @@ use std::collections::BTreeSet;
 use quorumscope_core::internal::small_sort;
 use quorumscope_core::quorum::{ByzantineQuorum, majority};
 use quorumscope_core::record::Endpoint;
-use quorumscope_core::rules::Rule;
 use quorumscope_core::types::NodeId;
-use quorumscope_lab::scenario::Scenario;
+use quorumscope_lab::scenario::{QUORUM_RULES, Scenario};
 use quorumscope_lab::view::{Liveness, NodeView, View};
-
-/// Disabling any of these rules makes quorums one vote smaller.
-const QUORUM_RULES: [Rule; 4] = [Rule::MajorityQuorum, Rule::PbftQuorum, Rule::HotStuffQuorum, Rule::HybridQuorum];
 
 /// Whether a scenario runs with quorums that are one vote too small.
 #[must_use]

@@ -158,6 +158,22 @@ impl LiveFixture {
         self.model.run().cursor.view.leader().expect("a leader")
     }
 
+    /// Plays until the narrator's headlines have contained `texts` in this order, which may take `max_wait_ms`.
+    #[track_caller]
+    fn expect_headlines(&mut self, texts: &[&str], max_wait_ms: u64) {
+        let mut shown: Vec<String> = Vec::new();
+        let mut waited_ms = 0;
+        for text in texts {
+            while !shown.last().is_some_and(|headline| headline.contains(text)) {
+                assert!(waited_ms < max_wait_ms, "“{text}” is not among {shown:#?}");
+                self.play_ms(FRAME_MS);
+                waited_ms += FRAME_MS;
+                shown.push(self.model.run().narration.caption.headline.clone());
+                shown.dedup();
+            }
+        }
+    }
+
     /// Returns the first matching episode, which must have been on the screen for 1.5 s.
     #[track_caller]
     fn expect_readable(&self, is_match: impl Fn(&EpisodeKind) -> bool) -> &ShownEpisode {
@@ -351,6 +367,24 @@ fn one_action_leaves_a_server_behind() {
             let transfer = live.expect_readable(|kind| matches!(kind, EpisodeKind::Snapshot(_)));
             assert!(transfer.messages.contains(&MessageKind::Snapshot), "{protocol} after {fault:?}: {transfer:?}");
         }
+    }
+}
+
+/// A browser test takes the same steps on a real cluster.
+#[test]
+fn caption_names_each_subject_after_one_action() {
+    for (protocol, proposal, transfer, new_leader) in [
+        ("raft", "appended", "sends its snapshot", "became leader in term"),
+        ("pbft", "the sequence number", "fetches the state", "became primary of view"),
+    ] {
+        let mut live = LiveFixture::after_first_election(protocol, TEACHING_CLUSTER);
+        live.expect_headlines(&[proposal, "committed"], 15_000);
+        live.dispatch(Action::LiveFault(Fault::LeaveBehind));
+        live.expect_headlines(&["crashed", transfer, "installed"], 60_000);
+        live.dispatch(Action::LiveFault(Fault::TogglePartition));
+        live.expect_headlines(&["The network cut", new_leader], 15_000);
+        live.dispatch(Action::LiveFault(Fault::ReplaceLeader));
+        live.expect_headlines(&["crashed", new_leader], 15_000);
     }
 }
 

@@ -12,11 +12,8 @@ use quorumscope_core::replica::evidence;
 use quorumscope_core::rules::Rule;
 use quorumscope_core::types::{NodeId, Sequence, Term};
 
-use super::WINDOW;
 use crate::protocols::paper_tests::Step;
 use crate::view::NodeView;
-
-const CHECKPOINT_INTERVAL: u64 = WINDOW / 2;
 
 /// The rules whose failure drops a message, with an event that says so.
 const DROPPING_RULES: [&str; 28] = [
@@ -107,6 +104,15 @@ pub(super) fn judge(step: &Step<'_>) -> Result<(), String> {
 }
 
 impl PbftStep<'_> {
+    /// The distance between the watermarks.
+    fn window(&self) -> u64 {
+        self.step.scenario.settings.pbft.window.into()
+    }
+
+    fn is_in_window(&self, status: &ReplicaStatus, sequence: u64) -> bool {
+        status.stable.0 < sequence && sequence <= status.stable.0 + self.window()
+    }
+
     fn require_rule(&mut self, rule: &'static str, operands: Vec<Operand>) {
         self.actions.push(Action { rule, operands, may_be_repeated: false });
     }
@@ -173,7 +179,7 @@ impl PbftStep<'_> {
         for write in self.step.writes().filter_map(|write| hard_state(write.hard.as_ref())) {
             if write.stable.is_some() {
                 let low = write.low_watermark();
-                self.require_rule("garbage.discard", operands![low, low.0 + WINDOW]);
+                self.require_rule("garbage.discard", operands![low, low.0 + self.window()]);
                 if write.new_view.is_some() {
                     self.require_rule("enter.checkpoint", operands![low, self.before.stable]);
                 } else if !matches!(self.input, Some(Message::Stable(_))) {
@@ -299,19 +305,19 @@ impl PbftStep<'_> {
                     before.waiting + queued as u64 == after.waiting || self.is_reported("request.new");
                 is_queue_consistent == (evaluation.outcome == RuleOutcome::Passed)
             }
-            "backlog.watermark" => operand_at(0) <= after.stable.0 + WINDOW,
+            "backlog.watermark" => operand_at(0) <= after.stable.0 + self.window(),
             "backlog.pipeline" => self.is_allowed_with("order.assign", &[after.view.into(), operand_at(0).into()]),
 
             "pre-prepare.view" | "prepare.view" | "commit.view" => operand_at(0) == before.view.0,
             "pre-prepare.watermarks" | "prepare.watermarks" | "commit.watermarks" | "checkpoint.window" => {
-                is_in_window(before, operand_at(0))
+                self.is_in_window(before, operand_at(0))
             }
             "pre-prepare.batch" | "accept.timestamp" => is_accepted(operand_at(0)),
             "pre-prepare.digest" => {
                 !has_event!(self, Event::PrePrepareRejected { reason: PrePrepareRejection::OtherDigest { .. }, .. })
             }
             "pre-prepare.new" => !is_accepted(operand_at(0)),
-            "buffer.early" => operand_at(0) <= before.view.0 && operand_at(1) <= before.stable.0 + WINDOW,
+            "buffer.early" => operand_at(0) <= before.view.0 && operand_at(1) <= before.stable.0 + self.window(),
             "buffer.space" | "buffer.turn" => is_accepted(operand_at(0)),
             "buffer.new-view" => !was_changing,
             "accept.committed" => !is_committed(before, operand_at(0)) || operands[1] == operands[2],
@@ -335,7 +341,7 @@ impl PbftStep<'_> {
             "execute.run" => before.executed.0 < operand_at(0) && operand_at(0) <= after.executed.0,
 
             "checkpoint.newer" => operand_at(0) > before.stable.0,
-            "checkpoint.due" => operand_at(0).is_multiple_of(CHECKPOINT_INTERVAL),
+            "checkpoint.due" => operand_at(0).is_multiple_of(step.scenario.settings.pbft.checkpoint_interval.into()),
 
             "timeout.expired" => step.before.status.timer.is_some_and(|timer| timer.deadline <= step.first.mono),
             "progress.awaited" => {
@@ -354,7 +360,7 @@ impl PbftStep<'_> {
             "new-view.valid" => !has_bad_proof(),
             "new-view.follows" => self.actions.iter().any(|action| action.rule == "enter.view"),
             "plan.range" | "plan.prepared" | "plan.null" => self.is_new_view_step_correct(evaluation),
-            "redo.watermarks" => is_in_window(after, operand_at(0)),
+            "redo.watermarks" => self.is_in_window(after, operand_at(0)),
             "redo.once" => operand_at(0) > before.executed.0,
             "redo.request" => self.stored_pre_prepare(operand_at(0)).is_some(),
 
@@ -388,7 +394,7 @@ impl PbftStep<'_> {
             "join.others" => return has_tally_at(1, one_honest(voter_count)),
             "pre-prepare.view" | "prepare.view" | "commit.view" => operands![view, self.before.view],
             "pre-prepare.watermarks" | "prepare.watermarks" | "commit.watermarks" => {
-                operands![sequence, low_watermark, low_watermark + WINDOW]
+                operands![sequence, low_watermark, low_watermark + self.window()]
             }
             "pre-prepare.digest" => operands![view, sequence, digest],
             "prepare.log" | "commit.log" | "match.digest" => operands![self.sender(), sequence, digest],
@@ -531,10 +537,6 @@ fn find_slot(status: &ReplicaStatus, sequence: u64) -> Option<&SlotStatus> {
 
 fn is_committed(status: &ReplicaStatus, sequence: u64) -> bool {
     sequence <= status.stable.0 || find_slot(status, sequence).is_some_and(|slot| slot.committed)
-}
-
-fn is_in_window(status: &ReplicaStatus, sequence: u64) -> bool {
-    status.stable.0 < sequence && sequence <= status.stable.0 + WINDOW
 }
 
 fn new_view_low_watermark(new_view: &NewView) -> Sequence {

@@ -7,17 +7,15 @@ use std::sync::Arc;
 use quorumscope_core::membership::Membership;
 use quorumscope_core::protocol::{Effect, Effects, Input, Protocol as _};
 use quorumscope_core::protocols::pbft::{Config, Message, Pbft, Settings, StatusReport};
+use quorumscope_core::record::Record;
 use quorumscope_core::rng::Rng;
 use quorumscope_core::rules::Switches;
 use quorumscope_core::storage::DiskImage;
 use quorumscope_core::types::{MonoTime, NodeId, Now, Sequence, WallTime};
 use quorumscope_testing::{CLUSTER, TestKeys, bundle, sweep};
 
-use crate::protocols::paper_tests::Harness;
+use crate::protocols::paper_tests::{Harness, assert_accepted, for_each_step};
 use crate::scenario::Scenario;
-
-/// The distance between the watermarks in all runs: two checkpoint intervals.
-const WINDOW: u64 = 4;
 
 const ATTACKS: [&[&str]; 10] = [
     &["mutate"],
@@ -87,7 +85,7 @@ fn generate_scenario(seed: u64) -> Scenario {
         request_timeout = ["80ms", "320ms"]
         retransmit = "50ms"
         checkpoint_interval = 2
-        window = {WINDOW}
+        window = 4
         pipeline = {pipeline}
         complain_on_timeout = {complain_on_timeout}
         "#
@@ -127,6 +125,11 @@ fn evaluations_agree_with_messages_and_writes() {
         let unreached = ["filter.limits failed", "filter.sender failed", "match.digest passed", "request.pool failed"];
         assert_eq!(harness.unreached(), unreached);
     }
+}
+
+/// Judges the steps of a run that another sweep has simulated.
+pub(crate) fn judge_records(scenario: &Scenario, records: &[Record]) {
+    for_each_step(scenario, [records], |step| assert_accepted(step, judge::judge(step)));
 }
 
 /// No simulated attack sends these inputs.

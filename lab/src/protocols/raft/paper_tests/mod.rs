@@ -12,6 +12,7 @@ use std::sync::Arc;
 use quorumscope_core::membership::Membership;
 use quorumscope_core::protocol::{Effect, Effects, Input, Protocol as _};
 use quorumscope_core::protocols::raft::{Config, InstallSnapshot, Message, Raft, RequestVoteReply};
+use quorumscope_core::record::Record;
 use quorumscope_core::rules::{AllOn, Rule};
 use quorumscope_core::snapshot::{Exporter, Snapshot, SnapshotMeta, Spool, SpoolFile};
 use quorumscope_core::storage::DiskImage;
@@ -19,7 +20,7 @@ use quorumscope_core::types::{Digest, LogIndex, NodeId, Now, Term, Time, TimeDel
 
 use self::facts::{RaftStep, SnapshotTransfers};
 use crate::protocols::ProtocolName;
-use crate::protocols::paper_tests::Harness;
+use crate::protocols::paper_tests::{Harness, assert_accepted, for_each_step};
 use crate::scenario::Scenario;
 use crate::scenario::profile::{FaultPlan, Profile, SHORTEST_RUN, generate};
 use crate::sweep;
@@ -68,6 +69,15 @@ fn verdicts_agree_with_generated_runs() {
     if sweep::is_full_tier() {
         assert_eq!(harness.unreached(), [""; 0]);
     }
+}
+
+/// Judges the steps of a run that another sweep has simulated.
+pub(crate) fn judge_records(scenario: &Scenario, records: &[Record]) {
+    let mut transfers = SnapshotTransfers::default();
+    for_each_step(scenario, [records], |step| {
+        let raft_step = RaftStep::new(step, &mut transfers);
+        assert_accepted(step, verdicts::check(&raft_step));
+    });
 }
 
 /// The first part of a run with heavy faults and frequent elections.
