@@ -99,7 +99,7 @@ impl<P: SimProtocol> World<P> {
     }
 
     fn schedule_turn(&mut self, index: usize, delay: TimeDelta) {
-        self.clients[index].think_stamp =
+        self.clients[index].next_operation_stamp =
             self.queue.push(self.now + delay, Event::Think { client: event_index(index) });
     }
 }
