@@ -29,7 +29,7 @@ async function expectHeadlines(lab, page, button, texts) {
   const start = Date.now();
   if (button) await lab.click(button);
   const headlines = () => page.evaluate(() => window.headlines.join("\n"));
-  await expect.poll(headlines, { timeout: 60_000 }).toMatch(new RegExp(texts.join(".*"), "s"));
+  await expect.poll(headlines).toMatch(new RegExp(texts.join(".*"), "s"));
   console.log(`“${texts.at(-1)}” after ${((Date.now() - start) / 1000).toFixed(1)} s`);
 }
 

@@ -47,8 +47,7 @@ mod wait_tests;
 mod workload_tests;
 
 use quorumscope_core::internal::small_sort;
-use quorumscope_core::rules::Rule;
-use quorumscope_core::rules::Switches;
+use quorumscope_core::rules::{Rule, Switches};
 use quorumscope_core::types::{ClientId, LogIndex, NodeId, Time, TimeDelta};
 
 pub use complete::completions;
