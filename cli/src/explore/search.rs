@@ -23,9 +23,6 @@ pub(super) const ENGINE: &str = concat!(env!("CARGO_PKG_VERSION"), "+", env!("EN
 /// The upper bound for `--until`: one hour.
 const LONGEST_RUN: Time = Time(3_600_000_000);
 
-/// Seeds stay below this limit, so that a JavaScript number can hold them.
-const SEED_LIMIT: u64 = 1 << 53;
-
 // The raw, unvalidated options. Each field is named after its command-line flag.
 #[derive(Clone, Debug, clap::Args, Serialize, Deserialize)]
 pub(super) struct SearchOptions {
@@ -238,7 +235,7 @@ pub(crate) fn parse_seeds(text: &str) -> Result<Range<u64>, String> {
     if first >= end {
         return Err(format!("--seeds {text} is empty: the end of the range is exclusive"));
     }
-    if end > SEED_LIMIT {
+    if end - 1 > Scenario::MAX_SEED {
         return Err(format!("--seeds {text}: seeds must be below 2^53"));
     }
     Ok(first..end)

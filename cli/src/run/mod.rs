@@ -32,9 +32,6 @@ use collector::{Collector, TraceWriter};
 /// The maximum number of events in a run. Their trace takes several gigabytes.
 pub const MAX_EVENTS: u64 = 4_000_000;
 
-/// Seeds stay below this limit, so that a JavaScript number can hold them.
-const SEED_LIMIT: u64 = 1 << 53;
-
 /// The status of an expectation after a failed step ended the run.
 const NOT_EVALUATED: &str = "not checked: the run ended early";
 
@@ -163,7 +160,7 @@ impl From<&ExpectationResult> for ExpectationReport {
 /// Parses a seed, which must be below 2^53.
 pub fn parse_seed(text: &str) -> Result<u64, &'static str> {
     match text.parse::<u64>() {
-        Ok(seed) if seed < SEED_LIMIT => Ok(seed),
+        Ok(seed) if seed <= Scenario::MAX_SEED => Ok(seed),
         _ => Err("expected a non-negative integer below 2^53"),
     }
 }

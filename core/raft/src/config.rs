@@ -342,7 +342,8 @@ mod tests {
     fn lease_expires_before_any_voter_may_vote() {
         for drift_bound_ppm in [0, 1, 100, 20_000, 333_333, 999_999] {
             let config = Config { drift_bound_ppm, ..config() };
-            let (slow, fast) = (1_000_000 - u128::from(drift_bound_ppm), 1_000_000 + u128::from(drift_bound_ppm));
+            let slow = 1_000_000 - u128::from(drift_bound_ppm);
+            let fast = 1_000_000 + u128::from(drift_bound_ppm);
             // lease / slow <= shortest / fast
             assert!(
                 u128::from(config.lease(config.promise()).0) * fast <= u128::from(config.election_timeout.0.0) * slow

@@ -241,7 +241,8 @@ mod tests {
     #[test]
     fn completed_write_of_replaced_entry_is_ignored() {
         for names_entry in [true, false] {
-            let (mut persist, mut log) = (Persist::new(Incarnation(1), LogIndex::ZERO), Log::default());
+            let mut persist = Persist::new(Incarnation(1), LogIndex::ZERO);
+            let mut log = Log::default();
             let old = append(&mut persist, &mut log, 1, 1);
             log.truncate(LogIndex(1));
             persist.truncated(LogIndex(1));
@@ -255,7 +256,8 @@ mod tests {
 
     #[test]
     fn write_id_of_older_incarnation_is_ignored() {
-        let (mut persist, mut log) = (Persist::new(Incarnation(2), LogIndex::ZERO), Log::default());
+        let mut persist = Persist::new(Incarnation(2), LogIndex::ZERO);
+        let mut log = Log::default();
         let write_id = append(&mut persist, &mut log, 1, 1);
         persist.complete(MonoTime(0), WriteId { incarnation: Incarnation(1), ..write_id }, Term(1), &log, true);
         assert_eq!(persist.durable(), LogIndex::ZERO);
@@ -263,7 +265,8 @@ mod tests {
 
     #[test]
     fn promise_waits_for_hard_state_despite_durable_log() {
-        let (mut persist, log) = (Persist::new(Incarnation(1), LogIndex::ZERO), Log::default());
+        let mut persist = Persist::new(Incarnation(1), LogIndex::ZERO);
+        let log = Log::default();
         assert_eq!(persist.barrier(LogIndex::ZERO), None);
         let write_id = persist.hard_changed();
         assert_eq!(flush(&mut persist, &term(1), &log), write_id);
@@ -274,7 +277,8 @@ mod tests {
 
     #[test]
     fn disk_stall_is_measured_from_last_completed_write() {
-        let (mut persist, mut log) = (Persist::new(Incarnation(1), LogIndex::ZERO), Log::default());
+        let mut persist = Persist::new(Incarnation(1), LogIndex::ZERO);
+        let mut log = Log::default();
         let first = append(&mut persist, &mut log, 1, 1);
         let last = append(&mut persist, &mut log, 2, 1);
         assert_eq!(persist.stall_time(MonoTime(70)), TimeDelta(70));

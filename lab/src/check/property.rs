@@ -38,7 +38,7 @@ pub const LINEARIZABILITY: &str = "Linearizability";
 pub const LIVENESS: &str = "Liveness after calm";
 
 /// The liveness check needs a client request after the faults end.
-pub const CLIENT_REQUEST: &str = "Somebody asks after calm";
+pub const CLIENT_REQUEST: &str = "Client request after calm";
 
 /// While the load never stops, a connected quorum responds to every request within a bound.
 pub const COMMITS_UNDER_LOAD: &str = "Commits under load";

@@ -82,6 +82,9 @@ const DEFAULT_DISK_LATENCY: (TimeDelta, TimeDelta) = (TimeDelta(500), TimeDelta(
 const DEFAULT_UNTIL: Time = Time(10_000_000);
 
 impl Scenario {
+    /// The largest seed: the largest integer that JavaScript represents exactly.
+    pub const MAX_SEED: u64 = (1 << 53) - 1;
+
     /// A scenario with this many nodes, no steps, and one interactive client.
     #[must_use]
     pub fn new(protocol: ProtocolName, nodes: u32, seed: u64) -> Self {

@@ -31,7 +31,7 @@ fn expectation_error(protocol: &str, fact: &str) -> String {
 fn unsupported_expectation_lists_valid_names() {
     let expected = "line 6: invariant: pbft has no property \"election-safety\"; expected one of: state-machine-safety, \
         commit-is-decided, durability, log-time-passes, agreement, validity, integrity, no-conviction-of-the-honest, \
-        linearizability, liveness-after-calm, somebody-asks-after-calm, commits-under-load, replicas-converge, \
+        linearizability, liveness-after-calm, client-request-after-calm, commits-under-load, replicas-converge, \
         views-stabilize, latency-under-load, writes-continue-the-log, \
         a-promise-waits-for-its-write, broken-invariant, bounded-memory, rejection-is-final, \
         overtaken-commands-are-resent, readiness-matches-progress";

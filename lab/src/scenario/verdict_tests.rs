@@ -38,7 +38,7 @@ fn crashed_cluster_confirms_nothing() {
         ("at = '1s', all_answered = true", UNDECIDED),
         ("at = '2s', linearizable = true", UNDECIDED),
         ("at = '2s', invariant = 'liveness-after-calm'", UNDECIDED),
-        ("at = '2s', invariant = 'somebody-asks-after-calm'", UNDECIDED),
+        ("at = '2s', invariant = 'client-request-after-calm'", UNDECIDED),
         ("always = true, invariant = 'commits-under-load'", UNDECIDED),
         ("always = true, invariant = 'views-stabilize'", UNDECIDED),
         ("always = true, invariant = 'rejection-is-final'", UNDECIDED),

@@ -1,5 +1,6 @@
 //! The laboratory's tool bar, which selects the scenario, the views and the side panel.
 
+use quorumscope_lab::scenario::Scenario;
 use yew::prelude::*;
 
 use super::icons::{Icon, glyph};
@@ -14,9 +15,6 @@ use crate::words::bar as texts;
 
 /// The ID of the element that holds the tools. In a small window it is a popover, which each tool closes.
 pub const TOOLBOX: &str = "toolbox";
-
-/// Seeds are below this limit, so that JavaScript represents them exactly.
-const SEED_LIMIT: u64 = 1 << 53;
 
 /// The props of the run's title.
 #[derive(PartialEq)]
@@ -154,7 +152,7 @@ pub(super) fn seed_field(scenario: &Document, on_reseed: &Callback<Option<u64>>,
         Callback::from(move |event: Event| {
             // An invalid seed leaves the run as it is.
             if let Ok(seed) = js::field::target_value(&event).trim().parse::<u64>()
-                && seed < SEED_LIMIT
+                && seed <= Scenario::MAX_SEED
             {
                 js::field::end_edit(&event, Some(&seed.to_string()));
                 on_reseed.emit(Some(seed));

@@ -165,7 +165,8 @@ fn random_message(rng: &mut Rng, from: NodeId) -> Message {
         }
 
         _ => {
-            let (snapshot, request) = (Hash256([rng.below(2) as u8; 32]), random_number(rng));
+            let snapshot = Hash256([rng.below(2) as u8; 32]);
+            let request = random_number(rng);
             let data = vec![1; rng.below(9) as usize].into();
             match rng.below(2) {
                 0 => Message::FetchChunk(FetchChunk { snapshot, request, parts: data }),
@@ -211,7 +212,8 @@ fn arbitrary_messages_never_panic_or_exhaust_memory() {
                 }
                 _ => {
                     let from = random_node(&mut rng);
-                    let (message, mut claims) = (random_message(&mut rng, from), Vec::new());
+                    let message = random_message(&mut rng, from);
+                    let mut claims = Vec::new();
                     backup.replica.claims(from, &message, &mut claims);
                     assert!(claims.len() < 400, "seed {seed}: claims are bounded");
                     Some(Input::Receive { from, message })

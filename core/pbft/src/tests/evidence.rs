@@ -15,7 +15,8 @@ use crate::testing::pbft_settings;
 
 /// Collects the attestations in all messages of a run.
 fn collect_attestations(cluster: &Cluster) -> AttestationLog {
-    let (domain, quorum) = (pbft_settings(settings(4)).domain(), ByzantineQuorum::new(&cluster.voters(), false));
+    let domain = pbft_settings(settings(4)).domain();
+    let quorum = ByzantineQuorum::new(&cluster.voters(), false);
     let mut attestations = AttestationLog::default();
     for (from, _, message) in &cluster.sent {
         attestations_in_pbft(message, *from, &quorum, &mut |signer, signed| {
@@ -61,7 +62,8 @@ fn known_convictions_are_prefix_of_committed_ones() {
         cluster.run_with_faults(25);
         cluster.run_millis(3_000);
         for node in cluster.honest_replicas() {
-            let (recorded, known) = (node.machine().convictions(), node.protocol().accuser.convictions());
+            let recorded = node.machine().convictions();
+            let known = node.protocol().accuser.convictions();
             assert!(recorded.starts_with(known), "seed {seed}: a replica knows {known:?} of {recorded:?}");
             known_convictions += known.len();
         }

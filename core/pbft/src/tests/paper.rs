@@ -128,7 +128,8 @@ fn checkpoints_bound_log_and_store() {
     cluster.wait_for(1_000, Cluster::all_done);
     cluster.run_millis(100);
     for node in 1..=4 {
-        let (replica, image) = (cluster.replica(node), cluster.node(node).disk());
+        let replica = cluster.replica(node);
+        let image = cluster.node(node).disk();
         assert!(replica.log().iter().count() < 16, "the log of {node}");
         assert!(image.hard.slots.len() < 16 && image.log.len() < 16, "the store of {node}");
         assert_eq!(image.snapshot.as_ref().map(|snapshot| snapshot.meta.index), Some(image.base.index));
@@ -157,7 +158,8 @@ fn lagging_replica_fetches_stable_checkpoint() {
 #[test]
 fn single_replica_checkpoints_and_restarts() {
     let cluster = Cluster::new(1, SEED);
-    let (disk, now) = (cluster.node(1).disk().clone(), cluster.clock(0));
+    let disk = cluster.node(1).disk().clone();
+    let now = cluster.clock(0);
     let mut node =
         Executor::<Pbft<_>, _>::recover(&cluster.config, NodeId(1), disk, RecordingMachine::default(), 0, now);
     for number in 1..=9 {

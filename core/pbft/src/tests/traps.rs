@@ -180,7 +180,8 @@ fn is_committed(events: &[Event]) -> bool {
 /// The pre-prepare is the primary's vote, so a prepare from the primary is not counted again.
 #[test]
 fn primary_prepare_is_not_counted_twice() {
-    let (mut backup, pre_prepare) = (LoneReplica::new(2), first_pre_prepare());
+    let mut backup = LoneReplica::new(2);
+    let pre_prepare = first_pre_prepare();
     let subject = pre_prepare.target();
     assert!(!is_prepared(&backup.receive(1, Message::PrePrepare(pre_prepare))));
     assert!(!is_prepared(&backup.receive(1, Message::Prepare(vote(subject)))), "a duplicate prepare");
@@ -194,7 +195,8 @@ fn primary_prepare_is_not_counted_twice() {
 /// Commits that arrive early take effect only once the batch is prepared locally.
 #[test]
 fn commits_count_only_after_prepared() {
-    let (mut backup, pre_prepare) = (LoneReplica::new(2), first_pre_prepare());
+    let mut backup = LoneReplica::new(2);
+    let pre_prepare = first_pre_prepare();
     let subject = pre_prepare.target();
     for from in [1, 3, 4] {
         assert!(!is_committed(&backup.receive(from, Message::Commit(vote(subject)))));

@@ -148,7 +148,8 @@ mod tests {
     use super::*;
 
     fn observer(matched: u64, next: u64, mode: Mode) -> Progress {
-        let (matched, next) = (LogIndex(matched), LogIndex(next));
+        let matched = LogIndex(matched);
+        let next = LogIndex(next);
         let mut progress = Progress::new(NodeId(9), next).with(Feed::Committed);
         (progress.match_index, progress.flow.mode) = (matched, mode);
         progress

@@ -61,7 +61,8 @@ fn random_install_snapshot(rng: &mut Rng, term: Term, index: LogIndex, last_term
     let subscription = (rng.below(4) == 0).then(|| Edge::new(NodeId(1), [rng.below(2)]).subscription());
     let meta =
         SnapshotMeta { index, term: last_term, log_time: WallTime(0), membership, digest: Digest(0), subscription };
-    let (total, offset) = (random_number(rng), if rng.below(2) == 0 { 0 } else { random_number(rng) });
+    let total = random_number(rng);
+    let offset = if rng.below(2) == 0 { 0 } else { random_number(rng) };
     InstallSnapshot {
         term,
         meta,
@@ -78,7 +79,8 @@ fn random_read_token(rng: &mut Rng) -> ReadToken {
 
 fn random_append(rng: &mut Rng, term: Term, prev_log_index: LogIndex, prev_log_term: Term) -> AppendEntries {
     let entries = random_entries(rng, prev_log_index.0);
-    let (leader_commit, round) = (LogIndex(random_number(rng)), random_number(rng));
+    let leader_commit = LogIndex(random_number(rng));
+    let round = random_number(rng);
     AppendEntries { term, prev_log_index, prev_log_term, entries, leader_commit, round }
 }
 
@@ -95,7 +97,8 @@ fn wrap_for_edge_or_feeder(rng: &mut Rng, append: AppendEntries) -> Message {
         }
 
         _ => {
-            let (leader, subscription) = (NodeId(1 + rng.below(4) as u32), (rng.below(2) == 0).then_some(subscription));
+            let leader = NodeId(1 + rng.below(4) as u32);
+            let subscription = (rng.below(2) == 0).then_some(subscription);
             Message::Relayed(Box::new(Relayed { leader, subscription, append }))
         }
     }

@@ -152,7 +152,8 @@ fn every_member_catches_up_under_load() {
                 }
             });
             scenario.run_with_writes(300);
-            let (installed, lag) = (scenario.restored_indexes().len(), scenario.commit_lag());
+            let installed = scenario.restored_indexes().len();
+            let lag = scenario.commit_lag();
             assert_eq!((installed == 1, lag < 10), (rule_on, rule_on), "{member:?}: {installed} snapshots, lag {lag}");
         }
     }
@@ -165,7 +166,8 @@ fn chunks_are_pipelined_and_sent_once() {
     while scenario.snapshot_transfer().is_some_and(|(_, offset)| offset == 0) {
         scenario.run_idle(1);
     }
-    let (before, mut peak) = (scenario.chunks_sent, 0);
+    let before = scenario.chunks_sent;
+    let mut peak = 0;
     while scenario.snapshot_transfer().is_some() {
         scenario.run_idle(1);
         peak = peak.max(scenario.link.iter().filter(|delayed| is_chunk(&delayed.envelope)).count());
@@ -275,7 +277,8 @@ fn retention_ends_once_follower_has_caught_up() {
 
 #[test]
 fn spooled_snapshot_is_installed_once_written() {
-    let (mut scenario, spool) = (SlowLinkCluster::new(MemberKind::Voter, |_| {}), TestSpool::default());
+    let mut scenario = SlowLinkCluster::new(MemberKind::Voter, |_| {});
+    let spool = TestSpool::default();
     scenario.cluster.nodes.get_mut(&NodeId(3)).unwrap().act(|raft, _| raft.set_spool(Arc::new(spool.clone())));
     scenario.run_idle(150);
     assert_eq!((spool.file().bytes.len(), scenario.restored_indexes().len()), (SNAPSHOT_BYTES, 0));

@@ -215,7 +215,8 @@ fn edge_behind_compaction_gets_new_snapshot() {
 #[test]
 fn edge_ignores_stale_leader() {
     let mut cluster = cluster_with_edge(|_| {});
-    let (term, prev_log_term) = (Term(0), Term(0));
+    let term = Term(0);
+    let prev_log_term = Term(0);
     let append = AppendEntries {
         term,
         prev_log_index: LogIndex(0),

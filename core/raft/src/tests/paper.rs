@@ -58,7 +58,8 @@ fn install_snapshot_rejects_stale_term() {
     let mut cluster = Cluster::with_logs(5, &[&[], &[1]], |_| {});
     let before = cluster.node(2).protocol().status();
     cluster.inject_message(1, 2, super::snapshot::install_snapshot(Term(4), (3, 4), b"state"));
-    let (index, outcome) = (LogIndex(3), InstallOutcome::StaleTerm);
+    let index = LogIndex(3);
+    let outcome = InstallOutcome::StaleTerm;
     let rejected = InstallSnapshotReply { term: Term(5), index, outcome, round: 0, promise: PROMISE };
     assert_eq!(take_only_reply(&mut cluster), Message::InstallSnapshotReply(rejected));
     assert_eq!(
@@ -129,7 +130,8 @@ fn append_entries_is_idempotent() {
     let mut cluster = Cluster::with_logs(1, &[&[], &[1]], |_| {});
     let request = append_entries(Term(1), (1, 1), &[(2, 1), (3, 1)]);
     cluster.inject_message(1, 2, request.clone());
-    let (first_reply, image) = (take_only_reply(&mut cluster), cluster.node(2).disk().clone());
+    let first_reply = take_only_reply(&mut cluster);
+    let image = cluster.node(2).disk().clone();
     cluster.inject_message(1, 2, request);
     assert_eq!((take_only_reply(&mut cluster), cluster.node(2).disk()), (first_reply, &image));
     assert_eq!(cluster.log_terms(2), [1, 1, 1]);
@@ -140,7 +142,8 @@ fn append_entries_is_idempotent() {
 fn request_vote_is_idempotent() {
     let mut cluster = Cluster::with_logs(1, &[&[1], &[1], &[1]], |_| {});
     cluster.inject_message(1, 2, request_vote(Term(2), LogIndex(1), Term(1)));
-    let (first_reply, image) = (take_only_reply(&mut cluster), cluster.node(2).disk().clone());
+    let first_reply = take_only_reply(&mut cluster);
+    let image = cluster.node(2).disk().clone();
     assert!(matches!(&first_reply, Message::RequestVoteReply(reply) if reply.vote_granted));
 
     cluster.inject_message(1, 2, request_vote(Term(2), LogIndex(1), Term(1)));

@@ -55,7 +55,8 @@ impl ReferenceLog {
     }
 
     fn slice(&self, from: LogIndex, limit: u32, first_bytes: u64, bytes: u64) -> (Entries, u64) {
-        let (mut entries, mut total_bytes) = (Entries::new(), 0);
+        let mut entries = Entries::new();
+        let mut total_bytes = 0;
         for entry in self.entries.iter().skip_while(|entry| entry.index != from).take(limit as usize) {
             let new_total = total_bytes + entry.payload.len() as u64;
             let byte_limit = if entries.is_empty() { first_bytes } else { bytes };
@@ -234,7 +235,8 @@ proptest! {
 
     #[test]
     fn log_matches_reference_model(changes in prop::collection::vec(log_op(), 0..40)) {
-        let (mut log, mut reference) = (Log::default(), ReferenceLog::default());
+        let mut log = Log::default();
+        let mut reference = ReferenceLog::default();
         for change in &changes {
             apply_to_both(&mut log, &mut reference, change);
             assert_same_log(&log, &reference)?;

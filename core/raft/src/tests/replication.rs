@@ -244,7 +244,8 @@ fn single_leader_commits_only_durable_entries() {
         let mut cluster = if rule_on { Cluster::new(1) } else { Cluster::without_rule(1, Rule::LeaderCopyIsDurable) };
         cluster.elect(1);
         cluster.slow_disks = vec![NodeId(1)];
-        let (first, second) = (cluster.propose(1), cluster.propose(1));
+        let first = cluster.propose(1);
+        let second = cluster.propose(1);
         cluster.fire_timer(1);
         assert_eq!((cluster.commit_index(1), cluster.responses(1).len()), (1, 0));
 

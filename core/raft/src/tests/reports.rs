@@ -35,7 +35,8 @@ fn run_until_snapshot(request_point: RequestPoint) -> DiskImage<HardState> {
 
     // Act as the executor until the node is idle.
     let mut inputs = VecDeque::from([Input::DeadlineReached]);
-    let (mut applied, mut reconfigured) = (LogIndex::ZERO, false);
+    let mut applied = LogIndex::ZERO;
+    let mut reconfigured = false;
     let mut out = Effects::new();
     while let Some(input) = inputs.pop_front() {
         raft.step(now, input, &mut out);
@@ -57,7 +58,8 @@ fn run_until_snapshot(request_point: RequestPoint) -> DiskImage<HardState> {
                     }
                 }
                 Effect::Snapshot { .. } => {
-                    let (digest, data) = (Digest(0), Bytes::new());
+                    let digest = Digest(0);
+                    let data = Bytes::new();
                     inputs.push_back(Input::snapshot_taken(applied, digest, data));
                 }
                 Effect::Fatal(invariant) => panic!("{request_point:?}: {invariant}"),

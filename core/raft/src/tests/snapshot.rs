@@ -60,7 +60,8 @@ pub(super) fn install_snapshot(term: Term, last: (u64, u64), data: &'static [u8]
         digest: Digest(index.0),
         subscription: None,
     };
-    let (total, data) = (data.len() as u64, Bytes::from_static(data));
+    let total = data.len() as u64;
+    let data = Bytes::from_static(data);
     Message::InstallSnapshot(Box::new(InstallSnapshot { term, meta, total, offset: 0, data, round: 0 }))
 }
 

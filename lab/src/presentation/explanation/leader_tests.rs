@@ -14,7 +14,7 @@ fn leader_change_at_end(scenario: &str, old_leader: NodeId) -> LeaderChange {
     run.run_to_end();
     let records = run.take_records();
     let view: View = run.simulation().view();
-    let new_leader = view.leader().expect("somebody leads");
+    let new_leader = view.leader().expect("there is a leader");
     let lookup = |id| records.iter().find(|record| record.id == id);
     explain_leader_change(records.iter().rev(), lookup, view.protocol_name(), old_leader, new_leader)
         .expect("the leader has changed")
@@ -30,7 +30,7 @@ fn raft_change_explains_fault_timeout_and_votes() {
     let first_leader = {
         let mut run = Run::new(&Scenario::from_toml(&raft_scenario("")).expect("a scenario")).expect("it can run");
         run.run_to_end();
-        run.simulation().view().leader().expect("somebody leads")
+        run.simulation().view().leader().expect("there is a leader")
     };
 
     // The leader crashes.

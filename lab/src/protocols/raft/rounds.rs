@@ -103,7 +103,7 @@ mod tests {
         let mut timeline = Timeline::default();
         timeline.push(run.take_records());
         let view = run.simulation().view();
-        let leader = view.leader().expect("somebody leads");
+        let leader = view.leader().expect("there is a leader");
         let lookup = |id| timeline.find(id).and_then(|index| timeline.record(index));
         let newest_first = (0..timeline.len()).rev().filter_map(|index| timeline.record(index));
         let leader_rounds = heartbeat_rounds(newest_first, lookup, &view, leader).expect("it leads");

@@ -21,9 +21,6 @@ use crate::sim::{ClientSetup, Network, NodeSetup, SetupError, Workload, ZoneLate
 /// The maximum length of a run: one hour of virtual time.
 const MAX_UNTIL: TimeDelta = TimeDelta::from_secs(3_600);
 
-/// The largest seed: the largest integer that JavaScript represents exactly.
-const MAX_SEED: u64 = (1 << 53) - 1;
-
 /// The default number of keys in a client's workload.
 const DEFAULT_KEY_COUNT: u32 = 3;
 
@@ -129,7 +126,7 @@ pub(super) fn read_setup(document: Value<'_>, scenario: &mut Scenario) -> Result
             "signer" => scenario.signer = read_signer(value)?,
             "voters" => scenario.voters = value.nodes()?,
             "zones" => scenario.zones = value.zones()?,
-            "seed" => scenario.seed = value.integer(MAX_SEED)?,
+            "seed" => scenario.seed = value.integer(Scenario::MAX_SEED)?,
             "until" => scenario.until = read_until(value)?,
             "network" => scenario.network = read_network(value, scenario.zones.len())?,
             "disk" => scenario.disk = value.range()?,
