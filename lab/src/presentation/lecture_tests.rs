@@ -58,7 +58,9 @@ impl AuditedRun {
 
     /// Whether `record` belongs to a step whose timer a command has fired.
     pub(crate) fn is_manual(&self, record: &Record) -> bool {
-        self.manual_timeouts.iter().any(|id| *id == record.id || Some(*id) == record.cause)
+        // The cause of a timeout is the step that has set the timer.
+        let step = if matches!(record.body, Body::DeadlineReached) { Some(record.id) } else { record.cause };
+        step.is_some_and(|id| self.manual_timeouts.contains(&id))
     }
 
     /// Whether quorums are one vote too small.

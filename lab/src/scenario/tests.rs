@@ -177,7 +177,7 @@ fn full_document_round_trips() {
     assert_eq!(printed, reparsed.to_toml(), "the printed form is canonical");
     assert_eq!(scenario.steps.len(), 23);
     assert_eq!(scenario.steps[0].bind, [("old".to_owned(), Selector::Leader)], "steps are in chronological order");
-    assert_eq!(scenario.rules_off, [raft::Rule::CommitOwnTermOnly]);
+    assert_eq!(scenario.rules_off, [Rule::CommitOwnTermOnly]);
 }
 
 #[test]

@@ -58,23 +58,25 @@ pub struct Narrator {
     episodes: Vec<Observation>,
     /// The latest votes of honest replicas for batches, oldest first.
     votes: Vec<(NodeId, Slot)>,
-    /// The latest command that fired a timer, or the step that it began.
+    /// The latest command that fired a timer.
+    timer_command: Option<RecordId>,
+    /// The step that this command began.
     manual_timeout: Option<RecordId>,
 }
 
 impl Narrator {
     /// Reads the record at `position`. `view` is the state before that record.
     pub fn observe(&mut self, position: u64, record: &Record, view: &View) {
-        let follows_manual_timeout = record.cause.is_some() && record.cause == self.manual_timeout;
+        let is_caused_by = |cause: Option<RecordId>| cause.is_some() && record.cause == cause;
         match record.body {
             Body::Gap { .. } => self.votes.clear(),
-            Body::ConditionChanged { kind: ConditionKind::Timeout, .. } => self.manual_timeout = Some(record.id),
-            Body::DeadlineReached if follows_manual_timeout => self.manual_timeout = Some(record.id),
+            Body::ConditionChanged { kind: ConditionKind::Timeout, .. } => self.timer_command = Some(record.id),
+            Body::DeadlineReached if is_caused_by(self.timer_command) => self.manual_timeout = Some(record.id),
             _ => {}
         }
         let Some(mut observation) = records::observe(position, record, view) else { return };
         // The leader believes that its followers or its disk are late, but no time has passed.
-        if observation.kind == Kind::SteppedDown && follows_manual_timeout {
+        if observation.kind == Kind::SteppedDown && is_caused_by(self.manual_timeout) {
             observation = observation.with_label(records::MANUAL_TIMEOUT);
         }
 

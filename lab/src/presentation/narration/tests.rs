@@ -321,6 +321,15 @@ fn check_marks(narrated: &mut NarratedRun, coverage: &mut Coverage) {
         }
 
         let steps = before(&narrated.narrator.episodes, position);
+        // A replica may give up on a view again, or after the next leader is known.
+        if let (MarkKind::Election, Some(id)) = (mark.kind, mark.node) {
+            let term = view.nodes[&id].status.term.within_instance();
+            let has_left = |step: &Observation| step.kind == Kind::LeftView && step.nodes.contains(&id);
+            let mut earlier_steps = steps.iter().filter(|step| step.at < mark.at && step.slot.term > term);
+            if earlier_steps.any(|step| has_left(step) || step.kind == Kind::Elected) {
+                continue;
+            }
+        }
         let has_step = match (mark.kind, mark.node) {
             (MarkKind::Leader, Some(id)) => {
                 let term = view.nodes[&id].status.term.within_instance();

@@ -60,9 +60,14 @@ impl Audit<'_> {
         let Some(key) = self.view.resolve_copy(message, record.at) else { return };
         let message = &self.view.messages[&key];
         let (Endpoint::Node(from), Endpoint::Node(to)) = (message.from, message.to) else { return };
-        let (is_commit, target) = match &message.content {
-            Content::Peer(AnyMessage::Pbft(Message::Prepare(vote))) => (false, vote.subject),
-            Content::Peer(AnyMessage::Pbft(Message::Commit(vote))) => (true, vote.subject),
+        let content = match &message.content {
+            Content::Peer(AnyMessage::Pbft(Message::Later { message, .. })) => &**message,
+            Content::Peer(AnyMessage::Pbft(message)) => message,
+            _ => return,
+        };
+        let (is_commit, target) = match content {
+            Message::Prepare(vote) => (false, vote.subject),
+            Message::Commit(vote) => (true, vote.subject),
             _ => return,
         };
         self.delivered_votes.entry((to, from, is_commit, target.view, target.sequence)).or_default().push(target.hash);

@@ -77,7 +77,7 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
                 ViewReason::Certificate => {
                     out.set_reason("the previous view has a certificate").set_section("HotStuff §4.4; DiemBFT v4 §3.3")
                 }
-                ViewReason::TimeoutCertificate => out.set_reason("a quorum timed out in the previous view"),
+                ViewReason::TimeoutCertificate => out.set_reason("a quorum gave up on the previous view"),
                 ViewReason::Alone => out.set_reason("its own timer expired"),
             };
             out.set_role_cause(RoleCause::Change).set_succession(Succession::TurnOf(*leader))
