@@ -125,7 +125,8 @@ impl AuditedRun {
 
 /// Splits a text into numbers, names and requests such as `x=1`.
 pub(crate) fn words(text: &str) -> Vec<&str> {
-    text.split(|letter: char| !letter.is_alphanumeric() && letter != '=').filter(|word| !word.is_empty()).collect()
+    let parts = text.split(|letter: char| !letter.is_alphanumeric() && letter != '=');
+    parts.filter(|part| !matches!(*part, "" | "=")).collect()
 }
 
 /// The node that `word` names, if any.
