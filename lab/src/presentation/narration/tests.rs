@@ -313,9 +313,10 @@ fn check_marks(narrated: &mut NarratedRun, coverage: &mut Coverage) {
         let position = narrated.event_end(mark.position);
         let caption = narrated.caption_at(position);
         let view = narrated.timeline.view_at(position);
-        // The narrator does not take a Byzantine node's word, unless the others follow it as their leader.
+        // The narrator does not take a Byzantine node's word, unless the others have elected it.
         let is_byzantine = mark.node.is_some_and(|id| view.nodes[&id].is_byzantine);
-        let is_credible = mark.kind == MarkKind::Leader && view.protocol_name() != ProtocolName::Hybrid;
+        let is_elected = mark.node.is_some_and(|id| view.nodes[&id].status.term.within_instance() > Term(0));
+        let is_credible = mark.kind == MarkKind::Leader && is_elected && view.protocol_name() != ProtocolName::Hybrid;
         if is_byzantine && !is_credible && mark.kind != MarkKind::Violation {
             continue;
         }

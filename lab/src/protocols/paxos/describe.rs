@@ -140,6 +140,9 @@ fn describe_step_down(reason: StepDownReason, out: &mut Description) -> &mut Des
             bind!(out, higher).set_reason("it saw ballot {higher}").add_rules(&[Rule::PaxosRandomBackOff])
         }
         StepDownReason::Overtaken => out.set_reason("another ballot is ahead of it"),
+        StepDownReason::NoQuorum | StepDownReason::DiskHangs if out.is_manual_timeout => {
+            out.set_reason("its timer was fired manually")
+        }
         StepDownReason::NoQuorum => out.set_reason("no majority responds"),
         StepDownReason::DiskHangs => out.set_reason("its disk is stalled"),
         StepDownReason::Removed => out.set_reason("it is no longer a voter"),
