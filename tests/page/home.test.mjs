@@ -64,6 +64,40 @@ onScreens([PHONE], () => {
       expect(x >= 0 && x + width <= 390 && y + height <= 664, await control.textContent()).toBeTruthy();
     }
   });
+
+  test("a phone reaches the episodes and the rule, and the picture keeps its size", async ({ page }) => {
+    const picture = page.getByTestId("home").locator(".picture");
+    const bounds = await picture.boundingBox();
+    await page.getByTestId("crash-leader").tap();
+    await page.getByTestId("hint").getByText("became leader in term").waitFor();
+    await page.getByTestId("play").tap();
+    await page.getByText("What happened").tap();
+    await expect(page.getByTestId("episode-line").last()).toBeInViewport();
+    expect(await picture.boundingBox()).toEqual(bounds);
+    await page.locator(".drawer").getByTestId("show-rule").tap();
+    await page.locator("[data-panel=debugger]").waitFor();
+  });
+
+  test("the Laboratory lists the episodes on a phone", async ({ lab, page }) => {
+    await lab.openAt("leader-lost", 0.8);
+    await page.getByText("What happened").tap();
+    await expect(page.getByTestId("episode-line").first()).toBeInViewport();
+  });
+});
+
+test("the link to an article follows the protocol", async ({ page }) => {
+  const article = page.getByTestId("home").getByRole("link", { name: /^How \w+ works/ });
+  for (const protocol of ["paxos", "pbft", "hotstuff", "raft"]) {
+    await page.getByTestId(`protocol-${protocol}`).click();
+    await expect(article).toHaveAttribute("href", `docs/explanation/${protocol}.html`);
+  }
+});
+
+test("lecture mode enlarges the caption", async ({ page }) => {
+  const fontSize = () => page.getByTestId("hint").evaluate((hint) => parseFloat(getComputedStyle(hint).fontSize));
+  const normalSize = await fontSize();
+  await page.evaluate(() => (location.hash = "#protocol=pbft&lecture"));
+  await expect.poll(fontSize).toBeGreaterThan(1.4 * normalSize);
 });
 
 onScreens([reducedMotion(DESKTOP)], () => {

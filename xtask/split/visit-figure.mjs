@@ -60,6 +60,9 @@ const COMMANDS = [
 const SEEDS = 90;
 const PBFT_SEEDS = 27;
 
+/** The most moments of one run at which the narrator speaks. */
+const MAX_CAPTIONS = 4_000;
+
 const LOOKS = [
   { width: 720, height: 490, panels: "cluster logs", theme: "page" },
   { width: 720, height: 490, panels: "cluster logs", theme: "page", playing: true },
@@ -80,6 +83,28 @@ export function play(figure, stepMs, looks = LOOKS) {
   }
   shown.push(figure.frame(figure.info().end, looks[0]), figure.frame(start, looks[0]));
   return shown;
+}
+
+/**
+ * Plays a figure, and then asks for its caption about every millisecond. A reader's frames fall on other moments than
+ * those of `play`, and the narrator runs other code for each kind of caption.
+ */
+function playAndNarrate(figure, stepMs, looks) {
+  play(figure, stepMs, looks);
+  const { start, end } = figure.info();
+  const intervalMs = Math.max(1, (end - start) / MAX_CAPTIONS);
+  for (let time = start; time < end; time += intervalMs) figure.narration(time);
+  figure.narration(end);
+}
+
+/** Plays a figure to its end, where a reader crashes a node and watches the consequences. */
+function playAndCrash(figure, looks) {
+  playAndNarrate(figure, 400, looks);
+  const { end } = figure.info();
+  tryCommand(figure, end, 'crash = "n2"');
+  const newEnd = figure.info().end;
+  while (!figure.prepare(newEnd));
+  for (let time = end; time <= newEnd; time++) figure.narration(time);
 }
 
 /** Issues a command and ignores a rejection, which happens if the node is already down, for example. */
@@ -109,7 +134,7 @@ function varySeeds(Figure, sources, seeds, looks) {
     const time = (figure.info().end * ((seed % 7) + 1)) / 8;
     while (!figure.prepare(time));
     for (const step of [COMMANDS[0], `crash = "n${(seed % 3) + 1}"`].slice(seed % 2)) tryCommand(figure, time, step);
-    play(figure, 8_000, looks);
+    playAndNarrate(figure, 8_000, looks);
     figure.free();
   }
 }
@@ -122,7 +147,7 @@ export function visitRaft({ Figure, stylesheet }) {
     figures.push(issueCommands(new Figure("", { protocol: "raft", nodes, seed: nodes, start: "0us", end: "3s" })));
   }
   for (const figure of figures) {
-    play(figure, 400);
+    playAndCrash(figure, LOOKS);
     figure.free();
   }
   varySeeds(Figure, ["", SOURCE, ...NAMES], SEEDS, LOOKS);
@@ -139,7 +164,7 @@ export function visitPbft({ Figure }) {
     figures.push(issueCommands(new Figure(PBFT_DEFAULT, { protocol: "pbft", nodes, end: "3s" })));
   }
   for (const figure of figures) {
-    play(figure, 400, PBFT_LOOKS);
+    playAndCrash(figure, PBFT_LOOKS);
     figure.free();
   }
   varySeeds(Figure, sources, PBFT_SEEDS, PBFT_LOOKS);

@@ -18,6 +18,7 @@ pub mod draw;
 pub mod glossary;
 pub mod lessons;
 mod named;
+pub mod narration;
 mod player;
 mod recording;
 pub mod scenarios;

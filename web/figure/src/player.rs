@@ -17,6 +17,7 @@ use quorumscope_lab::view::View;
 use crate::Error;
 use crate::draw::traffic::LabelHistory;
 use crate::draw::{FRAME_MS, Film, FrameData, FrameOptions, Panel, RingInputs};
+use crate::narration::{self, READING_MS};
 use crate::recording::{Event, EventKind, Recording};
 use crate::scene::lanes;
 use crate::scene::layout::TRANSITION_MS;
@@ -122,16 +123,16 @@ impl Figure {
     pub fn advance(&mut self, at: Time, real_ms: f64) -> Time {
         self.prepare(at);
         let Script { scenario, captions, start, end, .. } = &self.script;
-        let narration_times = self.recording.narration.iter().chain(captions).map(|(at, _)| *at);
+        let notable_times = self.notable_times().iter().copied().chain(captions.iter().map(|(at, _)| *at));
         let step_times = scenario.steps.iter().map(|step| step.at);
-        // Pre-votes are not narrated, so assume that one starts a round trip before each election.
+        // Pre-votes have no headline, so assume that one starts a round trip before each election.
         let elections = self.recording.timeline.marks().iter().filter(|mark| mark.kind == MarkKind::Election);
         let pre_vote_times = elections.map(|mark| Time(mark.at.0.saturating_sub(2 * latency(scenario).whole_micros())));
 
         let mut previous_moment = at.min(*start);
         let mut next_moment = self.simulated_until();
         let event_times = self.events().iter().map(|event| event.at);
-        for moment in narration_times.chain(step_times).chain(pre_vote_times).chain(event_times) {
+        for moment in notable_times.chain(step_times).chain(pre_vote_times).chain(event_times) {
             if moment <= at {
                 previous_moment = previous_moment.max(moment);
             } else {
@@ -213,10 +214,24 @@ impl Figure {
         Ok(None)
     }
 
-    /// Returns the latest line of narration at or before `at`, or an empty string.
-    #[must_use]
-    pub fn narration(&self, at: Time) -> &str {
-        self.recording.narration.iter().rfind(|(time, _)| *time <= at).map_or("", |(_, text)| text)
+    /// Returns the narrator's caption at time `at`, unless the figure has a recent notice of its own. The text is empty
+    /// if nothing has happened yet.
+    pub fn narration(&mut self, at: Time) -> String {
+        let at = at.min(self.simulated_until());
+        let read_until = Time(at.0.saturating_sub(self.simulated_span(READING_MS).whole_micros()));
+        let Recording { timeline, narrator, notices, .. } = &mut self.recording;
+        if let Some((_, notice)) = notices.iter().rfind(|(time, _)| (read_until..=at).contains(time)) {
+            return notice.clone();
+        }
+
+        let position = timeline.position_at(at);
+        let conditions = narration::conditions(&self.script.scenario);
+        narration::figure_text(narrator.caption(position, timeline.view_at(position), read_until, conditions))
+    }
+
+    /// The times simulated so far around which playback keeps its normal speed.
+    pub(crate) fn notable_times(&self) -> &[Time] {
+        &self.recording.notable_times
     }
 
     /// The events simulated so far, in chronological order.

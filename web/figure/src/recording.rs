@@ -1,8 +1,9 @@
-//! Runs a simulation incrementally and stores its records, narration and events.
+//! Runs a simulation incrementally and stores its records and events. It also feeds the narrator.
 
 use quorumscope_core::record::Body;
 use quorumscope_core::types::{LogIndex, NodeId, Term, Time};
 use quorumscope_lab::presentation::narrate::{self, Importance};
+use quorumscope_lab::presentation::narration::Narrator;
 use quorumscope_lab::presentation::timeline::{Mark, MarkKind, Timeline};
 use quorumscope_lab::scenario::{Run, RunError, Scenario, ScenarioError};
 use quorumscope_lab::sim::RecordingLevel;
@@ -48,8 +49,11 @@ pub(crate) struct Recording {
     pub timeline: Timeline,
     /// The timeline is complete up to this time.
     pub simulated_until: Option<Time>,
-    /// The narration, sorted by time.
-    pub narration: Vec<(Time, String)>,
+    pub narrator: Narrator,
+    /// The times of the event list's headlines and of the notices. Playback does not fast-forward past them.
+    pub notable_times: Vec<Time>,
+    /// The figure's own messages about skipped steps and the record limit, oldest first.
+    pub notices: Vec<(Time, String)>,
     pub events: Vec<Event>,
     pub skipped: Vec<RunError>,
 }
@@ -64,7 +68,9 @@ impl Recording {
             run,
             timeline: Timeline::new(),
             simulated_until: None,
-            narration: Vec::new(),
+            narrator: Narrator::default(),
+            notable_times: Vec::new(),
+            notices: Vec::new(),
             events: Vec::new(),
             skipped: Vec::new(),
         })
@@ -99,7 +105,7 @@ impl Recording {
             None => Some(until),
         };
         if self.is_full() {
-            self.add_narration(
+            self.add_notice(
                 self.simulated_until.unwrap_or_default(),
                 format!("The figure ends here: limit of {MAX_RECORDS} records"),
             );
@@ -110,12 +116,14 @@ impl Recording {
     fn collect_records(&mut self) {
         let old_record_count = self.timeline.len();
         let old_mark_count = self.timeline.marks().len();
-        self.timeline.push(self.run.take_records());
+        let records = self.run.take_records();
+        self.timeline
+            .push_observed(records, &mut |position, record, view| self.narrator.observe(position, record, view));
         for position in old_record_count..self.timeline.len() {
-            if let Some((at, line)) = self.narration_line(position)
+            if let Some((at, line)) = self.event_line(position)
                 && line.importance == Importance::Headline
             {
-                self.add_narration(at, line.text);
+                self.notable_times.push(at);
             }
         }
 
@@ -124,17 +132,17 @@ impl Recording {
         self.events.extend(events);
 
         for (at, error) in self.run.take_skipped() {
-            self.add_narration(at, format!("Skipped {error}"));
+            self.add_notice(at, format!("Skipped {error}"));
             self.skipped.push(error);
         }
     }
 
-    fn add_narration(&mut self, at: Time, text: String) {
-        let position = self.narration.partition_point(|(line_time, _)| *line_time <= at);
-        self.narration.insert(position, (at, text));
+    fn add_notice(&mut self, at: Time, text: String) {
+        self.notable_times.push(at);
+        self.notices.push((at, text));
     }
 
-    fn narration_line(&self, position: u64) -> Option<(Time, narrate::EventLine)> {
+    fn event_line(&self, position: u64) -> Option<(Time, narrate::EventLine)> {
         let record = self.timeline.record(position)?;
         let lookup = |id| self.timeline.record(self.timeline.find(id)?);
         let line = narrate::event_line(record, self.scenario().protocol, lookup)?;
@@ -143,7 +151,7 @@ impl Recording {
 
     fn event_for_mark(&self, &Mark { at, position, node, kind }: &Mark) -> Option<Event> {
         let position = position.checked_sub(1)?;
-        let mut text = self.narration_line(position).map(|(_, line)| line.text).unwrap_or_default();
+        let mut text = self.event_line(position).map(|(_, line)| line.text).unwrap_or_default();
         let kind = match (kind, &self.timeline.record(position)?.body) {
             (MarkKind::Leader, _) => {
                 let band = self.timeline.terms().iter().rfind(|band| band.from == at && Some(band.leader) == node)?;

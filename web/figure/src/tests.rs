@@ -155,6 +155,47 @@ fn playback_stops_at_captions_and_skips_idle_time() {
     assert!(figure.narration(elected_at).contains("became leader"));
 }
 
+/// The figure's distinct captions, sampled every millisecond.
+fn all_captions(source: &str) -> Vec<String> {
+    let mut figure = prepared_figure(source, Time(0));
+    let end = figure.script().end;
+    while !figure.prepare(end) {}
+    let mut captions: Vec<String> = (0..=end.0 / 1_000).map(|millis| figure.narration(ms(millis))).collect();
+    captions.dedup();
+    captions
+}
+
+#[test]
+fn narrator_gives_captions_with_reasons() {
+    for (source, expected_texts) in [
+        ("snapshot", ["so it sends its snapshot. The snapshot holds the state after entry", "n3 installed"]),
+        ("pbft-silent-primary", ["asked for view 1. Each reports what it has prepared.", "became primary of view 1"]),
+    ] {
+        let captions = all_captions(source);
+        let mut remaining = captions.iter();
+        for expected in expected_texts {
+            assert!(remaining.any(|caption| caption.contains(expected)), "“{expected}” is not in {captions:#?}");
+        }
+        assert!(captions.iter().all(|caption| !caption.contains("[[")), "{captions:#?}");
+    }
+}
+
+#[test]
+fn caption_claims_no_guarantee_if_rule_is_off() {
+    let claims_one_leader =
+        |source: &str| all_captions(source).iter().any(|caption| caption.contains("has only one leader"));
+    assert!(claims_one_leader("until = '1s'"));
+    assert!(!claims_one_leader("until = '1s'\n[rules]\n'raft.one-vote-per-term' = false"));
+}
+
+#[test]
+fn notice_of_skipped_step_gives_way_to_narrator() {
+    let mut figure = prepared_figure("until = '1s'\n[[step]]\nat = '10ms'\ncrash = 'leader'", ms(1_000));
+    assert_eq!(figure.narration(ms(9)), "");
+    assert!(figure.narration(ms(10)).starts_with("Skipped"));
+    assert!(figure.narration(ms(1_000)).contains("became leader"));
+}
+
 #[test]
 fn command_preserves_past_and_updates_link() {
     let mut figure = prepared_figure("#: 100ms Stays\n#: 2s Goes", ms(2_000));
@@ -289,7 +330,8 @@ fn built_in_captions_align_with_events() {
             let before = Time(at.0.saturating_sub(30_000));
             let after = Time(at.0 + 5_000);
             let has_step = scenario.steps.iter().any(|step| (before..=*at).contains(&step.at));
-            assert!(has_step || figure.narration(before) != figure.narration(after), "{name}: {text}");
+            let has_event = figure.notable_times().iter().any(|time| before < *time && *time <= after);
+            assert!(has_step || has_event, "{name}: {text}");
         }
 
         let reseeded = Script::read(name, &Overrides { seed: Some(99), ..Overrides::default() }).expect(name);

@@ -4,11 +4,18 @@ use yew::prelude::*;
 
 use super::App;
 use crate::home::{self, ControlsProps};
+use crate::js;
 use crate::model::home::Home;
+use crate::model::narration::Narration;
 use crate::parts::help;
+use crate::parts::narration::rule_button;
 use crate::parts::part::memoized;
 use crate::parts::timeline::TimelineBar;
 use crate::words::{narration, regions};
+
+/// The windows in which `home.css` has no column for the list of episodes: a phone, upright or on its side.
+const PHONE_LAYOUTS: &str =
+    "(max-width: 900px) and (max-aspect-ratio: 1), (max-height: 520px) and (min-aspect-ratio: 1)";
 
 impl App {
     /// Renders the first screen.
@@ -29,7 +36,7 @@ impl App {
                     if let Some(container) = &self.legend_container { { create_portal(memoized((), |()| help::symbol_legend()), container.clone()) } }
                 </div>
                 if has_run {
-                    <main ref={self.stage_ref.clone()} class="home" data-testid="home">
+                    <main ref={self.stage_ref.clone()} class={classes!("home", model.preferences.lecture.then_some("projected"))} data-testid="home">
                         { memoized((home.view.clone(), is_slowed), home::render_headline) }
                         <div class="picture" ref={self.picture_ref.clone()}>if is_measured { { home::render_picture(home, model.preferences.pace, self.picture_size, &self.on_home) } }</div>
                         { self.phase_strip() }
@@ -37,14 +44,33 @@ impl App {
                         { self.live_region() }
                         { memoized(ControlsProps { view: home.view.clone(), committed: home.committed, on_action: self.on_action.clone() }, home::render_controls) }
                         { self.home_timeline(home) }
-                        <section class="what-happened" aria-label={narration::EPISODES}>
-                            if !model.run().narration.episodes.is_empty() { <h2>{ narration::EPISODES }</h2>{ self.episode_list() } }
-                        </section>
-                        { memoized((), |()| home::render_links()) }
+                        { self.home_episodes() }
+                        { memoized(home.view.protocol_name(), |protocol| home::render_links(*protocol)) }
                     </main>
                 }
                 { self.notice() }
             </div>
+        }
+    }
+
+    /// The list of episodes. A phone has it in a drawer, with the link to the rule, for which its caption may lack space.
+    fn home_episodes(&self) -> Html {
+        let Narration { caption, episodes, .. } = &self.model.run().narration;
+        if !js::matches_media(PHONE_LAYOUTS) {
+            return html! {
+                <section class="what-happened" aria-label={narration::EPISODES}>
+                    if !episodes.is_empty() { <h2>{ narration::EPISODES }</h2>{ self.episode_list() } }
+                </section>
+            };
+        }
+        html! {
+            <details class="what-happened">
+                <summary>{ narration::EPISODES }</summary>
+                <div class="drawer">
+                    if episodes.is_empty() { <p>{ narration::NO_EPISODES }</p> } else { { self.episode_list() } }
+                    { rule_button(caption, &self.on_action) }
+                </div>
+            </details>
         }
     }
 

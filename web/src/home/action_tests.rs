@@ -135,6 +135,9 @@ fn hotstuff_leader_shows_two_faces() {
         page.inject(Fault::AddByzantine);
         let waited_ms = play_until(&mut page, |page| has_equivocation(&page.home().view));
         assert!(waited_ms < MAX_WAIT_MS, "{history:?}: {waited_ms} ms");
+        play_until(&mut page, |page| page.narration().contains("two different proposals for view"));
+        play_until(&mut page, |page| page.narration().contains("The lie fails: only"));
+        assert!(page.narration().contains("has 3 votes"), "{history:?}: {}", page.narration());
     }
 }
 
@@ -153,6 +156,43 @@ fn false_reply_looks_false_and_true_reply_does_not() {
         }
     }
     assert!(was_drawn);
+}
+
+/// The crash, the outage and the compaction have one caption each, and screen readers hear no others.
+#[test]
+fn skipped_writes_have_one_caption() {
+    for protocol in 0..PROTOCOLS.len() {
+        let mut page = open_home_page(protocol);
+        let node = Outage::new(&page.home().view, &[]).expect("a server can be left behind").node;
+        page.inject(Fault::LeaveBehind);
+        let mut captions = Vec::new();
+        let mut announcements = Vec::new();
+        while page.home().view.nodes[&node].liveness != Liveness::Up {
+            captions.push(page.model.run().narration.caption.headline.clone());
+            announcements.push(page.model.player().announcement());
+            page.dispatch(Action::Frame(FRAME_MS));
+            assert!(captions.len() as f64 * FRAME_MS < MAX_WAIT_MS, "{}", page.narration());
+        }
+
+        captions.dedup();
+        announcements.dedup();
+        let [crash, outage, compaction] = &captions[..] else { panic!("{captions:#?}") };
+        assert_eq!(*crash, format!("{node} crashed."));
+        assert!(outage.starts_with(&format!("{node} is down")), "{outage}");
+        assert!(compaction.contains("took a snapshot") || compaction.contains("is stable"), "{compaction}");
+        for announcement in announcements {
+            assert!(captions.iter().any(|caption| announcement.starts_with(caption)), "{announcement}");
+        }
+    }
+}
+
+#[test]
+fn pause_in_skipped_writes_describes_the_moment() {
+    let mut page = open_home_page(PBFT);
+    page.inject(Fault::LeaveBehind);
+    play_until(&mut page, |page| page.narration().contains("Fast-forwarding"));
+    page.dispatch(Action::TogglePlay);
+    assert!(!page.narration().contains("Fast-forwarding"), "{}", page.narration());
 }
 
 #[test]

@@ -8,6 +8,7 @@ mod action_tests;
 mod tests;
 
 use quorumscope_figure::draw::cluster::Details;
+use quorumscope_lab::protocols::ProtocolName;
 use quorumscope_lab::view::View;
 use yew::prelude::*;
 
@@ -131,7 +132,7 @@ pub fn render_controls(ControlsProps { view, committed, on_action }: &ControlsPr
 }
 
 /// Renders the links to the rest of the site.
-pub fn render_links() -> Html {
-    let links = words::LINKS.iter().map(|(href, title, about)| html! { <a href={*href} title={*about}>{ *title }</a> });
+pub fn render_links(protocol: ProtocolName) -> Html {
+    let links = words::links(protocol).map(|(href, title, about)| html! { <a {href} title={about}>{ title }</a> });
     html! { <nav class="next" aria-label={words::NEXT_STEPS}>{ for links }</nav> }
 }

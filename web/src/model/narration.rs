@@ -3,16 +3,16 @@
 //! The cursor feeds the narrator, which chooses the words (`presentation::narration`). This module asks it again
 //! whenever the view changes, and paces what screen readers hear.
 
-use quorumscope_core::types::Time;
+use quorumscope_core::types::{NodeId, Time};
 use quorumscope_figure::glossary;
-use quorumscope_lab::presentation::narration::{Caption, Conditions, Episode, RuleLink, Topic};
+use quorumscope_figure::narration::conditions;
+use quorumscope_lab::presentation::narration::{Caption, Episode, RuleLink, Topic};
 use quorumscope_lab::presentation::step::find;
 
 use super::cursor::to_record_time;
 use super::selection::{Selection, Sheet};
-use super::{Effect, Player, Run};
+use super::{Effect, Player};
 use crate::scene::motion::Micros;
-use crate::scene::sides::is_weakened;
 use crate::shared::Shared;
 
 /// How long a step of an episode stays in the caption, in multiples of [`Player::linger`].
@@ -42,15 +42,10 @@ pub struct Narration {
     pub episodes: Shared<Vec<Episode>>,
     /// The number of `episodes` that have begun at the cursor.
     pub begun_count: usize,
-    /// The cursor's `view_version` and time that the other fields describe.
+    /// The cursor's `view_version` and time, and the skipped outage, that the other fields describe.
     view_version: u64,
     time: Micros,
-}
-
-/// The facts about a run that the narrator cannot read from its records.
-fn conditions_of(run: &Run) -> Conditions {
-    let Some(scenario) = run.scenario.parsed() else { return Conditions::default() };
-    Conditions { has_rules_off: !scenario.rules_off.is_empty(), is_weakened: is_weakened(scenario) }
+    skipped_outage: Option<NodeId>,
 }
 
 impl Player {
@@ -97,21 +92,26 @@ impl Player {
     }
 
     /// Updates the caption and the episodes if the cursor has moved, and then the text for screen readers.
-    pub(super) fn update_narration(&mut self) {
+    /// `skipped_outage` is the server that is down while playback skips the writes that it misses.
+    pub(super) fn update_narration(&mut self, skipped_outage: Option<NodeId>) {
         let linger = self.linger();
         let run = self.runs.inspected_mut();
         let now = run.cursor.time;
+        let has_changed =
+            run.narration.view_version != run.cursor.view_version || run.narration.skipped_outage != skipped_outage;
         // An idle cluster has no records, but its latest episode still grows old.
-        if run.narration.view_version != run.cursor.view_version || (now - run.narration.time).abs() > linger {
+        if has_changed || (now - run.narration.time).abs() > linger {
             let read_until = to_record_time((now - linger * READING_TIME_IN_LINGERS).max(Micros::ZERO));
-            let conditions = conditions_of(run);
-            let caption = run.cursor.caption(read_until, conditions);
+            let conditions = run.scenario.parsed().map(conditions).unwrap_or_default();
+            let outage_caption = skipped_outage.and_then(|node| Caption::for_skipped_outage(&run.cursor.view, node));
+            let caption = outage_caption.unwrap_or_else(|| run.cursor.caption(read_until, conditions));
             let episodes = run.cursor.episodes(MAX_EPISODES, conditions);
             let position = run.cursor.position_in_run();
 
             let narration = &mut run.narration;
             narration.view_version = run.cursor.view_version;
             narration.time = now;
+            narration.skipped_outage = skipped_outage;
             narration.begun_count = episodes.partition_point(|episode| episode.position < position);
             if caption != *narration.caption {
                 narration.caption = Shared::new(caption);

@@ -206,7 +206,6 @@ impl Player {
         self.sync_zoom(previous_time);
         self.notify_skipped(previous_time);
         self.runs.inspected_mut().update_insight(self.selection);
-        self.update_narration();
         for side in Side::BOTH {
             let Some(run) = self.runs.side_mut(side) else { continue };
             if views == Views::Lanes {

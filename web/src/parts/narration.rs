@@ -36,16 +36,21 @@ pub struct CaptionProps {
 pub fn caption(CaptionProps { caption, suggestion, has_glossary, on_action }: &CaptionProps) -> Html {
     let class = classes!("hint", (caption.topic == Some(Topic::Violation)).then_some("violated"));
     let reason = suggestion.as_ref().unwrap_or(&caption.principle);
-    let show_rule =
-        caption.rule.map(|link| click_handler(on_action, Action::Narration(NarrationAction::ShowRule(link))));
     html! {
         <p {class} data-testid="hint">
             <b>{ &caption.headline }</b>{ " " }
             if !caption.detail.is_empty() { <span class="detail">{ &caption.detail }{ " " }</span> }
             <span class="reason">if *has_glossary { { with_tooltips(reason) } } else { { glossary::plain(reason) } }{ " " }</span>
-            if let Some(onclick) = show_rule { <button class="show-rule" data-testid="show-rule" {onclick}>{ words::SHOW_RULE }</button> }
+            { rule_button(caption, on_action) }
         </p>
     }
+}
+
+/// Renders the link to the rule of `caption`, if it has one.
+pub fn rule_button(caption: &Caption, on_action: &Callback<Action>) -> Html {
+    let Some(link) = caption.rule else { return Html::default() };
+    let onclick = click_handler(on_action, Action::Narration(NarrationAction::ShowRule(link)));
+    html! { <button class="show-rule" data-testid="show-rule" {onclick}>{ words::SHOW_RULE }</button> }
 }
 
 /// The props of [`episode_list`].

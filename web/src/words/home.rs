@@ -2,6 +2,7 @@
 
 use quorumscope_core::record::Role;
 use quorumscope_lab::presentation::view_model;
+use quorumscope_lab::protocols::ProtocolName;
 use quorumscope_lab::view::{Liveness, View};
 
 /// Hint for a device with a mouse.
@@ -25,13 +26,22 @@ pub const PROTOCOL: &str = "Protocol";
 /// Accessible name of the links.
 pub const NEXT_STEPS: &str = "Next steps";
 
-/// The links to the rest of the site: URL, title and description.
-pub const LINKS: [(&str, &str, &str); 4] = [
-    ("#learn", "Learn", "how it works, step by step"),
-    ("#challenges", "Challenges", "be the network, or the traitor"),
-    ("#laboratory", "Laboratory", "inspect and edit a run"),
-    ("docs/explanation/raft.html", "How Raft works", "an article with live figures"),
-];
+/// The links to the rest of the site: URL, title and description. The last one leads to the article on `protocol`.
+pub fn links(protocol: ProtocolName) -> [(&'static str, &'static str, &'static str); 4] {
+    let (article_url, article_title) = match protocol {
+        ProtocolName::Raft => ("docs/explanation/raft.html", "How Raft works"),
+        ProtocolName::Paxos => ("docs/explanation/paxos.html", "How Paxos works"),
+        ProtocolName::Pbft => ("docs/explanation/pbft.html", "How PBFT works"),
+        ProtocolName::HotStuff => ("docs/explanation/hotstuff.html", "How HotStuff works"),
+        ProtocolName::Hybrid => ("docs/explanation/hybrid.html", "How the hybrid works"),
+    };
+    [
+        ("#learn", "Learn", "how it works, step by step"),
+        ("#challenges", "Challenges", "be the network, or the traitor"),
+        ("#laboratory", "Laboratory", "inspect and edit a run"),
+        (article_url, article_title, "an article with live figures"),
+    ]
+}
 
 /// The lines of the headline.
 pub fn headline(view: &View) -> [&'static str; 3] {

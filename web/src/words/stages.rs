@@ -44,7 +44,9 @@ pub mod narration {
     pub const SHOW_RULE: &str = "Show the rule";
     /// The heading of the list of episodes.
     pub const EPISODES: &str = "What happened";
-    /// The note below that list.
+    /// The text in place of an empty list.
+    pub const NO_EPISODES: &str = "No fault, election or snapshot so far.";
+    /// The note below the list.
     pub const REPLAY_HINT: &str = "Select a line to see it again.";
 }
 

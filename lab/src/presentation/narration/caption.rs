@@ -44,6 +44,18 @@ pub struct Caption {
     pub is_idle: bool,
 }
 
+impl Caption {
+    /// Describes the outage of `node` while playback skips the writes that it misses, which pass too fast to be read.
+    /// Returns `None` if the node is up, or if a violation is more important.
+    #[must_use]
+    pub fn for_skipped_outage(view: &View, node: NodeId) -> Option<Self> {
+        if view.nodes.get(&node)?.liveness == Liveness::Up || !view.violations.is_empty() {
+            return None;
+        }
+        Some(state_caption(text!(wording::OUTAGE, node = name(view, node)), wording::OUTAGE_SKIPPED.into()))
+    }
+}
+
 /// Refers to one application of a rule.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RuleLink {

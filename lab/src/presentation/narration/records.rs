@@ -159,8 +159,11 @@ fn observe_event(event: &Event, step: Observation, id: NodeId, view: &View) -> O
         Event::Hybrid(_) | Event::Epoch(_) | Event::Evidence(_) | Event::Opening(_) => return None,
     };
 
-    // A Byzantine node can record anything. Only its claims to lead matter, because the others act on them.
-    let is_credible = !node.is_byzantine || matches!(observation.kind, Kind::Proposed | Kind::Elected);
+    // A Byzantine node can record anything. Only its claims to lead matter, because the others act on them. In HotStuff
+    // these include its certificates, because only the leader receives the votes.
+    let is_certificate = observation.protocol == ProtocolName::HotStuff && observation.kind == Kind::Prepared;
+    let is_credible =
+        !node.is_byzantine || is_certificate || matches!(observation.kind, Kind::Proposed | Kind::Elected);
     if is_credible { Some(observation) } else { None }
 }
 

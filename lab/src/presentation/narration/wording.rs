@@ -19,6 +19,8 @@ pub(super) const JOINT_MAJORITIES: &str = "Every decision needs a majority of {n
 pub(super) const VIOLATED: &str = "{value} is violated";
 pub(super) const ENTRIES_DIFFER: &str = "Entry {index} differs: {sides}.";
 pub(super) const CHECKER_REPORT: &str = "The checker reports: {detail}.";
+pub(super) const OUTAGE: &str = "{node} is down, so it misses the others' writes.";
+pub(super) const OUTAGE_SKIPPED: &str = "Fast-forwarding until they have discarded entries that it lacks.";
 
 // The headlines and details of a partition.
 pub(super) const TWO_LEADERS: (&str, &str) = (
@@ -280,6 +282,13 @@ fn hotstuff(kind: Kind) -> Option<Phrase> {
         Kind::Elected => Phrase::new("{peer} leads view {term}, after a quorum gave up on view {previous}")
             .because("Each timeout reports its sender's [[highest certificate]], so no certified block is forgotten.")
             .in_phase(HOTSTUFF_VIEW_CHANGE, 1)
+            .by_step(),
+
+        Kind::Equivocated => Phrase::new("{peer} made two different proposals for view {term}")
+            .because("Each needs {quorum} matching votes.")
+            .by_step(),
+        Kind::OneRivalPrepared => Phrase::new("A quorum of {count} voted for {value} in view {term}")
+            .because("Its rival would need one of the honest voters, and they vote only once per [[view]].")
             .by_step(),
         _ => return None,
     })

@@ -4,7 +4,7 @@
 //! restarts. The picture hurries until the state is in flight, and lingers on that.
 
 use quorumscope_core::record::Command;
-use quorumscope_core::types::LogIndex;
+use quorumscope_core::types::{LogIndex, NodeId};
 use quorumscope_lab::presentation::view_model;
 use quorumscope_lab::view::View;
 
@@ -64,6 +64,11 @@ impl LeaveBehind {
     pub(super) fn is_over(&self, cursor_time: Micros) -> bool {
         // A command rounds the time down to a whole microsecond, which is not a seek.
         self.stage == Stage::Done || (cursor_time - self.time).abs() >= Micros(1.0)
+    }
+
+    /// The server that is down, while the others' writes pass at high speed.
+    pub(super) fn skipped_outage(&self) -> Option<NodeId> {
+        if self.stage == Stage::Down && self.rest_ms <= 0.0 { Some(self.outage.node) } else { None }
     }
 
     /// Plays one frame. Returns the command that restarts the server once it is due.

@@ -112,6 +112,13 @@ impl Home {
         scenario.is_some_and(|run| run.steps.len() > scenario_of(run.protocol).steps().len())
     }
 
+    /// The server that is left behind, while playback skips the writes that it misses.
+    pub(super) fn skipped_outage(&self) -> Option<NodeId> {
+        let leave_behind = self.leave_behind.as_ref()?;
+        let is_playing = self.player.playback.playing && !leave_behind.is_over(self.player.run().cursor.time);
+        if is_playing { leave_behind.skipped_outage() } else { None }
+    }
+
     /// Whether the Laboratory continues this screen's run instead of `laboratory_run`. A run that the visitor has only
     /// watched must not replace one that they have worked on.
     pub(super) fn should_replace(&self, laboratory_run: &Run) -> bool {

@@ -110,9 +110,9 @@ impl Figure {
         Ok(())
     }
 
-    /// Returns the latest line of narration at or before `at`.
-    pub fn narration(&self, at: f64) -> String {
-        self.inner.narration(time_from_millis(at)).into()
+    /// Returns the narrator's caption at `at`, or an empty string if nothing has happened yet.
+    pub fn narration(&mut self, at: f64) -> String {
+        self.inner.narration(time_from_millis(at))
     }
 
     /// Returns the events after `from` and up to `to`, as `[{type, at, text, node?, term?, index?, property?}]`.
