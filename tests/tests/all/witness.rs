@@ -45,9 +45,8 @@ fn masking_rules(rule: Rule) -> &'static [Rule] {
 }
 
 /// Rules without a witness, each with the test in `core` that covers it. `docs/reference/rules.md` gives the reasons.
-const UNIT_TESTED_RULES: [(Rule, &str); 11] = [
+const UNIT_TESTED_RULES: [(Rule, &str); 10] = [
     (Rule::HotStuffVotesInTimeouts, "votes_in_timeouts_complete_silent_leaders_qc"),
-    (Rule::PbftNullRequests, "new_view_fills_gaps_with_null_requests"),
     (Rule::HybridCommitOwnTerm, "older_term_certificate_does_not_commit_directly"),
     (Rule::HybridAlarmsOfSeveral, "one_alarm_switches_if_rule_is_off"),
     (Rule::HybridLeaveOnWordsOfQuorum, "one_calm_replica_cannot_trigger_return"),

@@ -154,13 +154,13 @@ fn main_rules_show_small_counterexamples() {
     }
 }
 
-/// The rules of the Raft and PBFT papers that have a witness.
+/// The rules of the Raft and PBFT papers.
 fn rules_of_papers() -> Vec<Rule> {
     let is_in_paper = |rule: &Rule| {
         let (_, citation) = words::rules::description(*rule);
         citation.starts_with("Raft ") || citation.starts_with("PBFT ")
     };
-    ProtocolName::switchable_rules().filter(|rule| is_in_paper(rule) && witness_url(*rule).is_some()).collect()
+    ProtocolName::switchable_rules().filter(is_in_paper).collect()
 }
 
 /// Each counterexample is a small hand-written run, whose captions name the step that the rule would have stopped.

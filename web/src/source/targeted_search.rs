@@ -25,9 +25,8 @@ const MAX_SEARCH_EVENTS: u64 = 1_000_000;
 const MAX_SHRINK_EVENTS: u64 = 1_500_000;
 
 /// The rules that have no witness scenario. `docs/reference/rules.md` explains why.
-const WITHOUT_WITNESS: [Rule; 11] = [
+const WITHOUT_WITNESS: [Rule; 10] = [
     Rule::HotStuffVotesInTimeouts,
-    Rule::PbftNullRequests,
     Rule::HybridCommitOwnTerm,
     Rule::HybridAlarmsOfSeveral,
     Rule::HybridLeaveOnWordsOfQuorum,

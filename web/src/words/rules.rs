@@ -129,7 +129,6 @@ pub fn search_status(search: &Search) -> String {
         Phase::NotFound if search.rules_off.is_empty() => {
             format!("{no_violation} All rules are on. A few runs prove nothing; switch a rule off to see a violation.")
         }
-        Phase::NotFound if search.rules_off == [Rule::PbftNullRequests] => format!("{no_violation} {GAP_IS_HARMLESS}"),
         Phase::NotFound if search.rules_off.iter().all(|rule| rule.kind() == RuleKind::Liveness) => {
             format!("{no_violation} No witness exists either: the cluster slows down but still makes progress.")
         }
@@ -140,10 +139,6 @@ pub fn search_status(search: &Search) -> String {
 }
 
 const FETCH_FAILED: &str = "The rule's witness could not be loaded. Check the connection, and try again.";
-
-/// The reason why the only rule of the Raft and PBFT papers without a witness has none.
-const GAP_IS_HARMLESS: &str = "No witness exists either: this primary fills a gap with the next request or retry, so no \
-                               client waits forever.";
 
 /// Names the violated property and the time of the violation.
 #[must_use]
