@@ -436,6 +436,11 @@ impl Cursor {
         self.narrator.caption(self.position_in_run(), &self.view, read_until, conditions)
     }
 
+    /// The narrator's caption for the latest compaction before the cursor.
+    pub(super) fn compaction_caption(&self, conditions: Conditions) -> Option<Caption> {
+        self.narrator.compaction_caption(self.position_in_run(), &self.view, conditions)
+    }
+
     /// The last `count` episodes up to the cursor or the remembered position.
     pub(super) fn episodes(&self, count: usize, conditions: Conditions) -> Vec<Episode> {
         self.narrator.episodes(self.position_in_run().max(self.remembered_position), count, &self.view, conditions)

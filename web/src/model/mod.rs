@@ -302,8 +302,8 @@ impl Model {
         self.close_unavailable_panel();
         let views = self.shown_views();
         self.player_mut().sync_with_cursor(previous_time, views);
-        let skipped_outage = self.home().and_then(home::Home::skipped_outage);
-        self.player_mut().update_narration(skipped_outage);
+        let held_subject = self.home().and_then(Home::held_subject);
+        self.player_mut().update_narration(held_subject);
         effects
     }
 }

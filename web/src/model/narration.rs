@@ -33,6 +33,15 @@ pub enum NarrationAction {
     ShowRule(RuleLink),
 }
 
+/// A subject on which the caption stays while an action paces the playback.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum HeldSubject {
+    /// This server is down, and playback skips the writes that it misses.
+    Outage(NodeId),
+    /// Playback rests on the compacted logs.
+    Compaction,
+}
+
 /// What the narrator says at the cursor. Each part changes its identity only if its content changes.
 #[derive(Default)]
 pub struct Narration {
@@ -42,10 +51,10 @@ pub struct Narration {
     pub episodes: Shared<Vec<Episode>>,
     /// The number of `episodes` that have begun at the cursor.
     pub begun_count: usize,
-    /// The cursor's `view_version` and time, and the skipped outage, that the other fields describe.
+    /// The cursor's `view_version` and time, and the held subject, that the other fields describe.
     view_version: u64,
     time: Micros,
-    skipped_outage: Option<NodeId>,
+    held_subject: Option<HeldSubject>,
 }
 
 impl Player {
@@ -92,26 +101,29 @@ impl Player {
     }
 
     /// Updates the caption and the episodes if the cursor has moved, and then the text for screen readers.
-    /// `skipped_outage` is the server that is down while playback skips the writes that it misses.
-    pub(super) fn update_narration(&mut self, skipped_outage: Option<NodeId>) {
+    pub(super) fn update_narration(&mut self, held_subject: Option<HeldSubject>) {
         let linger = self.linger();
         let run = self.runs.inspected_mut();
         let now = run.cursor.time;
         let has_changed =
-            run.narration.view_version != run.cursor.view_version || run.narration.skipped_outage != skipped_outage;
+            run.narration.view_version != run.cursor.view_version || run.narration.held_subject != held_subject;
         // An idle cluster has no records, but its latest episode still grows old.
         if has_changed || (now - run.narration.time).abs() > linger {
             let read_until = to_record_time((now - linger * READING_TIME_IN_LINGERS).max(Micros::ZERO));
             let conditions = run.scenario.parsed().map(conditions).unwrap_or_default();
-            let outage_caption = skipped_outage.and_then(|node| Caption::for_skipped_outage(&run.cursor.view, node));
-            let caption = outage_caption.unwrap_or_else(|| run.cursor.caption(read_until, conditions));
+            let held_caption = match held_subject {
+                Some(HeldSubject::Outage(node)) => Caption::for_skipped_outage(&run.cursor.view, node),
+                Some(HeldSubject::Compaction) => run.cursor.compaction_caption(conditions),
+                None => None,
+            };
+            let caption = held_caption.unwrap_or_else(|| run.cursor.caption(read_until, conditions));
             let episodes = run.cursor.episodes(MAX_EPISODES, conditions);
             let position = run.cursor.position_in_run();
 
             let narration = &mut run.narration;
             narration.view_version = run.cursor.view_version;
             narration.time = now;
-            narration.skipped_outage = skipped_outage;
+            narration.held_subject = held_subject;
             narration.begun_count = episodes.partition_point(|episode| episode.position < position);
             if caption != *narration.caption {
                 narration.caption = Shared::new(caption);

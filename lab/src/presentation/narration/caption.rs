@@ -91,6 +91,18 @@ impl Narrator {
         }
         caption
     }
+
+    /// Describes the latest compaction before `position`, even if another episode would be the main event. Returns
+    /// `None` if there is none, or if a violation is more important.
+    #[must_use]
+    pub fn compaction_caption(&self, position: u64, view: &View, conditions: Conditions) -> Option<Caption> {
+        if !view.violations.is_empty() {
+            return None;
+        }
+        let episodes = before(&self.episodes, position);
+        let compaction = newest_first(episodes).find(|step| step.kind == Kind::Compacted)?;
+        Some(Moment { episodes, writes: &[], view, read_until: view.at, conditions }.describe(compaction))
+    }
 }
 
 /// The observations and the view at one position.

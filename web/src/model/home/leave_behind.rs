@@ -4,12 +4,13 @@
 //! restarts. The picture hurries until the state is in flight, and lingers on that.
 
 use quorumscope_core::record::Command;
-use quorumscope_core::types::{LogIndex, NodeId};
+use quorumscope_core::types::LogIndex;
 use quorumscope_lab::presentation::view_model;
 use quorumscope_lab::view::View;
 
 use crate::model::Player;
 use crate::model::faults::Outage;
+use crate::model::narration::HeldSubject;
 use crate::model::speed::Speed;
 use crate::scene::motion::Micros;
 
@@ -66,9 +67,14 @@ impl LeaveBehind {
         self.stage == Stage::Done || (cursor_time - self.time).abs() >= Micros(1.0)
     }
 
-    /// The server that is down, while the others' writes pass at high speed.
-    pub(super) fn skipped_outage(&self) -> Option<NodeId> {
-        if self.stage == Stage::Down && self.rest_ms <= 0.0 { Some(self.outage.node) } else { None }
+    /// The subject on which the caption stays. The missed writes pass too fast to be read, and with rotating leaders
+    /// the views of the missing server would hide the compaction.
+    pub(super) fn held_subject(&self) -> Option<HeldSubject> {
+        match self.stage {
+            Stage::Down if self.rest_ms <= 0.0 => Some(HeldSubject::Outage(self.outage.node)),
+            Stage::Compacted => Some(HeldSubject::Compaction),
+            Stage::Down | Stage::CatchingUp(_) | Stage::Done => None,
+        }
     }
 
     /// Plays one frame. Returns the command that restarts the server once it is due.

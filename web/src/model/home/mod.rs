@@ -15,6 +15,7 @@ use quorumscope_lab::view::{Liveness, MessageView, View};
 
 use super::cursor::{CursorLocation, Recent};
 use super::faults::{self, Fault, Outage};
+use super::narration::HeldSubject;
 use super::playing::SeekTarget;
 use super::speed::Speed;
 use super::stepper::StepAccess;
@@ -112,11 +113,11 @@ impl Home {
         scenario.is_some_and(|run| run.steps.len() > scenario_of(run.protocol).steps().len())
     }
 
-    /// The server that is left behind, while playback skips the writes that it misses.
-    pub(super) fn skipped_outage(&self) -> Option<NodeId> {
+    /// The subject on which the caption stays while *Leave a server behind* plays.
+    pub(super) fn held_subject(&self) -> Option<HeldSubject> {
         let leave_behind = self.leave_behind.as_ref()?;
         let is_playing = self.player.playback.playing && !leave_behind.is_over(self.player.run().cursor.time);
-        if is_playing { leave_behind.skipped_outage() } else { None }
+        if is_playing { leave_behind.held_subject() } else { None }
     }
 
     /// Whether the Laboratory continues this screen's run instead of `laboratory_run`. A run that the visitor has only
