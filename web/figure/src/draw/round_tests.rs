@@ -259,10 +259,10 @@ fn board_keeps_last_result_while_next_batch_is_voted_on() {
 #[test]
 fn only_conflicting_commits_of_honest_replicas_are_flagged() {
     let board_text = |page| texts(&board_at(page, 552)).join("|");
-    assert!(!board_text("pbft-two-faced-primary/1").contains("≠ committed"));
+    assert!(!board_text("pbft-two-faced-primary/1").contains("committed ≠"));
     let conflict = board_text("pbft-two-faced-primary/3");
     for value in ["seat=Ann", "seat=Bob"] {
-        assert_eq!(conflict.matches(&format!("{value}|≠ committed")).count(), 1, "{conflict}");
+        assert_eq!(conflict.matches(&format!("{value}|committed ≠")).count(), 1, "{conflict}");
     }
 }
 

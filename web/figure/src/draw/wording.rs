@@ -125,7 +125,7 @@ pub(super) fn standing(standing: Standing) -> String {
         Standing::Short { has, needs, .. } => format!("has {has}, needs {needs}"),
         Standing::Waiting(reason) => reason.into(),
         Standing::Reached(state) => format!("✓ {state}"),
-        Standing::Conflict => "≠ committed".into(),
+        Standing::Conflict => "committed ≠".into(),
     }
 }
 
