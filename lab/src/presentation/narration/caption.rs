@@ -45,6 +45,18 @@ pub struct Caption {
     pub is_idle: bool,
 }
 
+impl Caption {
+    /// Describes the outage of `node` while playback skips the writes that it misses, which pass too fast to be read.
+    /// Returns `None` if the node is up, or if a violation is more important.
+    #[must_use]
+    pub fn for_skipped_outage(view: &View, node: NodeId) -> Option<Self> {
+        if view.nodes.get(&node)?.liveness == Liveness::Up || !view.violations.is_empty() {
+            return None;
+        }
+        Some(state_caption(text!(wording::OUTAGE, node = name(view, node)), wording::OUTAGE_SKIPPED.into()))
+    }
+}
+
 /// Refers to one application of a rule.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RuleLink {
@@ -79,6 +91,18 @@ impl Narrator {
             caption.phase = phrase.phase;
         }
         caption
+    }
+
+    /// Describes the latest compaction before `position`, even if another episode would be the main event. Returns
+    /// `None` if there is none, or if a violation is more important.
+    #[must_use]
+    pub fn compaction_caption(&self, position: u64, view: &View, conditions: Conditions) -> Option<Caption> {
+        if !view.violations.is_empty() {
+            return None;
+        }
+        let episodes = before(&self.episodes, position);
+        let compaction = newest_first(episodes).find(|step| step.kind == Kind::Compacted)?;
+        Some(Moment { episodes, writes: &[], view, read_until: view.at, conditions }.describe(compaction))
     }
 }
 
