@@ -1,7 +1,7 @@
 // Redraws the images of the documentation, and fails if one has no recipe. `./test` does not run this project.
 
 import { execFileSync } from "node:child_process";
-import { readFileSync } from "node:fs";
+import { readFileSync, statSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { startServer } from "../../docs/site/test/server.js";
@@ -19,6 +19,7 @@ import {
 } from "../browser/fixtures.mjs";
 import { untilStill } from "../browser/layout.mjs";
 import { hasEtcd, withEtcd } from "./etcd.mjs";
+import { Recorder } from "./recorder.mjs";
 
 const IMAGES = "docs/images";
 /** These files are their own source. */
@@ -141,6 +142,37 @@ screenshot("first-screen", light(DESKTOP), async (lab, page) => {
   // Pause when the entries are halfway.
   await page.getByTestId("play").evaluate((button) => setTimeout(() => button.click(), 300));
   await page.getByRole("button", { name: "Play" }).waitFor();
+});
+
+test.describe(() => {
+  // GitHub shows a README about 850 px wide, so a larger window would make the text too small.
+  test.use(light({ viewport: { width: 1040, height: 640 } }));
+  const MAX_BYTES = 1_500_000;
+  const path = join(IMAGES, "lying-primary.gif");
+  redrawn.push(path);
+
+  test("the README's animation", async ({ lab, page }, testInfo) => {
+    const recorder = await Recorder.create(page, testInfo.outputPath("frames"));
+    const caption = (hasText) => lab.hint.filter({ hasText });
+    // The recording has no pointer, so the focus ring shows which button is pressed.
+    const press = async (name) => {
+      await button(page, name).focus();
+      await recorder.hold(640);
+      await page.keyboard.press("Enter");
+    };
+
+    await lab.visit("#protocol=pbft");
+    await recorder.waitFor(lab.node("n4"));
+    await press("Make the primary lie");
+    await recorder.recordUntil(caption("The lie fails"));
+    await recorder.hold(2000);
+    await press("Crash the primary");
+    await recorder.recordUntil(caption("became primary"));
+    await recorder.record(400);
+    await recorder.hold(2400);
+    recorder.save(join(ROOT, path));
+    expect(statSync(join(ROOT, path)).size).toBeLessThan(MAX_BYTES);
+  });
 });
 
 screenshot("lesson", light(DESKTOP), async (lab, page) => {

@@ -105,6 +105,8 @@ export interface QuorumScopeEventMap {
   "qs-election": CustomEvent<{ at: number; text: string; node: string; term: number }>;
   "qs-commit": CustomEvent<{ at: number; text: string; index: number; term: number }>;
   "qs-fault": CustomEvent<{ at: number; text: string }>;
+  /** An epoch begins, or the hybrid switches its protocol. */
+  "qs-change": CustomEvent<{ at: number; text: string }>;
   "qs-violation": CustomEvent<{ at: number; text: string; property: string }>;
 }
 

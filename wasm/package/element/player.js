@@ -437,7 +437,7 @@ export class Player {
   }
 
   /**
-   * @param {EventName | "change"} type
+   * @param {EventName} type
    * @param {object} detail
    */
   #emit(type, detail) {
