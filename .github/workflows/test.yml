@@ -34,11 +34,16 @@ jobs:
           path: target/browser-tests
           if-no-files-found: ignore
 
-  lints:
+  lints-and-wasm-pack:
     runs-on: ubuntu-24.04
     timeout-minutes: 60
+    env:
+      CHROME: /usr/bin/google-chrome
     steps:
       - uses: actions/checkout@v7
         with:
           persist-credentials: false
-      - run: ./test clippy docs
+      - uses: actions/setup-node@v7
+        with:
+          node-version: 22
+      - run: ./test clippy docs clippy-wasm wasm-node wasm-browser template

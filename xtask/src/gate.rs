@@ -1,7 +1,7 @@
 //! The tiers of tests.
 //!
-//! `./test` runs the steps in [`QUICK_STEPS`]. `./test all` runs every test, and `./test long` repeats the long sweeps
-//! with all their seeds. Each step is a process, so that it has its own log and CPU time. If a step fails, the others
+//! `./test` runs the steps in [`QUICK_STEPS`]. `./test all` runs the full suite, and `./test long` repeats the long
+//! sweeps with all their seeds. Each step is a process, so that it has its own log and CPU time. If a step fails, the others
 //! still run.
 
 mod long;
@@ -85,8 +85,8 @@ const QUICK_STEPS: [&str; 3] = ["architecture", "format", "quick"];
 /// The steps that `all` omits, because other steps run the same tests.
 const REDUNDANT_STEPS: [&str; 3] = ["quick", "long", "template-all"];
 
-/// The lints that `all` omits, because each checks the whole workspace again. The workflow runs them in a parallel job.
-const SEPARATE_LINTS: [&str; 2] = ["clippy", "docs"];
+/// The steps that `all` omits, because each compiles the simulator once more. The workflow runs them in a parallel job.
+const SEPARATE_STEPS: [&str; 6] = ["clippy", "docs", "clippy-wasm", "wasm-node", "wasm-browser", "template"];
 
 /// Runs the quick tier, `all`, or the named steps, and prints the failures and the time of each step.
 ///
@@ -104,7 +104,7 @@ fn run_steps(names: &[String]) -> Result<ExitCode> {
     for name in names.iter().filter(|name| *name != "all") {
         find_step(name)?;
     }
-    let is_in_all = |step: &Step| !REDUNDANT_STEPS.contains(&step.name) && !SEPARATE_LINTS.contains(&step.name);
+    let is_in_all = |step: &Step| !REDUNDANT_STEPS.contains(&step.name) && !SEPARATE_STEPS.contains(&step.name);
     let is_chosen = |step: &Step| match names {
         [] => QUICK_STEPS.contains(&step.name),
         _ => names.iter().any(|name| name == step.name || (name == "all" && is_in_all(step))),
@@ -143,11 +143,11 @@ fn run_steps(names: &[String]) -> Result<ExitCode> {
             .map(|step| step.name)
             .collect();
         println!("\nThis was the quick tier. Skipped steps: {}.", skipped_steps.join(", "));
-        println!("`./test all` runs all but {}, and `./test STEP` runs one.", SEPARATE_LINTS.join(" and "));
+        println!("`./test all` runs all but the lints and wasm-pack's tests, and `./test STEP` runs one.");
         println!("\n{}", report::test_totals(&results));
     } else if names == ["all"] {
         println!("\nThe long sweeps ran a part of their seeds. `./test long` runs all of them.");
-        println!("The native lints did not run. `./test {}` runs them.", SEPARATE_LINTS.join(" "));
+        println!("The lints and wasm-pack's tests did not run. `./test {}` runs them.", SEPARATE_STEPS.join(" "));
     }
     let have_all_passed = results.iter().all(|result| result.has_passed);
     Ok(if have_all_passed { ExitCode::SUCCESS } else { ExitCode::FAILURE })
