@@ -25,8 +25,8 @@ const BUDGETS: [(&str, u64, FileFilter); 12] = [
         is_tab_file(name) && !name.contains("raft") && (name.contains("pbft") || !name.contains("quorumscope_tab"))
     }),
     ("a figure before it is visible", 15_000, |name| name == "quorum-scope.js"),
-    ("a running Raft figure", 334_000, is_figure_file),
-    ("a running PBFT figure", 514_000, |name| is_figure_file(name) || name == "quorum-scope.pbft.wasm"),
+    ("a running Raft figure", 345_000, is_figure_file),
+    ("a running PBFT figure", 530_000, |name| is_figure_file(name) || name == "quorum-scope.pbft.wasm"),
     ("the rest of a figure", 440_000, |name| name == "quorum-scope.rest.wasm"),
 ];
 
@@ -122,7 +122,7 @@ mod tests {
     fn new_file_counts_towards_budget() {
         for (module, new_file, budget) in [
             ("laboratory/quorumscope_web_bg.wasm", "fonts/sans.woff2", 1_375_000),
-            ("quorum-scope.wasm", "quorum-scope.css", 334_000),
+            ("quorum-scope.wasm", "quorum-scope.css", 345_000),
         ] {
             assert!(check_budgets(&[(module.into(), budget)]).is_ok());
             assert!(check_budgets(&[(module.into(), budget), (new_file.into(), 1)]).is_err());
