@@ -1,4 +1,4 @@
-//! Tests that the lie and *Leave a server behind* can be seen, early and late in a run and after other faults.
+//! Tests that one action shows each subject and the lie, early and late in a run and after other faults.
 
 use quorumscope_core::record::Endpoint;
 use quorumscope_core::types::NodeId;
@@ -9,7 +9,7 @@ use quorumscope_lab::presentation::narration::Topic;
 use quorumscope_lab::presentation::view_model;
 use quorumscope_lab::view::{Liveness, View};
 
-use super::tests::{FRAME_MS, HOTSTUFF, PBFT, PICTURE_SIZES, open_home_page, play_until};
+use super::tests::{FRAME_MS, HOTSTUFF, PBFT, PICTURE_SIZES, RAFT, open_home_page, play_until};
 use super::{picture_details, picture_space};
 use crate::model::Action;
 use crate::model::faults::{Fault, Outage};
@@ -74,6 +74,30 @@ fn has_equivocation(view: &View) -> bool {
 }
 
 #[test]
+fn caption_names_each_subject_after_one_action() {
+    // The action, if one is needed, and the words of Raft's and of PBFT's headline.
+    let subjects = [
+        (None, ["appended", "the sequence number"]),
+        (Some(Fault::CrashLeader), ["became leader in term", "became primary of view"]),
+        (Some(Fault::TogglePartition), ["The network cut", "The network cut"]),
+        (Some(Fault::LeaveBehind), ["sends its snapshot", "fetches the state"]),
+    ];
+    for (fault, headlines) in subjects {
+        for (protocol, headline) in [RAFT, PBFT].into_iter().zip(headlines) {
+            for writes in [0, 14] {
+                let mut page = page_after(protocol, (None, writes));
+                if let Some(fault) = fault {
+                    page.inject(fault);
+                }
+                let is_named = |page: &Page| page.model.run().narration.caption.headline.contains(headline);
+                let waited_ms = play_until(&mut page, is_named);
+                assert!(waited_ms < MAX_WAIT_MS, "“{headline}” after {writes} writes: {waited_ms} ms");
+            }
+        }
+    }
+}
+
+#[test]
 fn primary_proposes_two_real_requests() {
     let mut page = open_home_page(PBFT);
     page.inject(Fault::AddByzantine);
@@ -135,6 +159,9 @@ fn hotstuff_leader_shows_two_faces() {
         page.inject(Fault::AddByzantine);
         let waited_ms = play_until(&mut page, |page| has_equivocation(&page.home().view));
         assert!(waited_ms < MAX_WAIT_MS, "{history:?}: {waited_ms} ms");
+        play_until(&mut page, |page| page.narration().contains("two different proposals for view"));
+        play_until(&mut page, |page| page.narration().contains("The lie fails: only"));
+        assert!(page.narration().contains("has 3 votes"), "{history:?}: {}", page.narration());
     }
 }
 
@@ -153,6 +180,43 @@ fn false_reply_looks_false_and_true_reply_does_not() {
         }
     }
     assert!(was_drawn);
+}
+
+/// The crash, the outage and the compaction have one caption each, and screen readers hear no others.
+#[test]
+fn skipped_writes_have_one_caption() {
+    for protocol in 0..PROTOCOLS.len() {
+        let mut page = open_home_page(protocol);
+        let node = Outage::new(&page.home().view, &[]).expect("a server can be left behind").node;
+        page.inject(Fault::LeaveBehind);
+        let mut captions = Vec::new();
+        let mut announcements = Vec::new();
+        while page.home().view.nodes[&node].liveness != Liveness::Up {
+            captions.push(page.model.run().narration.caption.headline.clone());
+            announcements.push(page.model.player().announcement());
+            page.dispatch(Action::Frame(FRAME_MS));
+            assert!(captions.len() as f64 * FRAME_MS < MAX_WAIT_MS, "{}", page.narration());
+        }
+
+        captions.dedup();
+        announcements.dedup();
+        let [crash, outage, compaction] = &captions[..] else { panic!("{captions:#?}") };
+        assert_eq!(*crash, format!("{node} crashed."));
+        assert!(outage.starts_with(&format!("{node} is down")), "{outage}");
+        assert!(compaction.contains("took a snapshot") || compaction.contains("is stable"), "{compaction}");
+        for announcement in announcements {
+            assert!(captions.iter().any(|caption| announcement.starts_with(caption)), "{announcement}");
+        }
+    }
+}
+
+#[test]
+fn pause_in_skipped_writes_describes_the_moment() {
+    let mut page = open_home_page(PBFT);
+    page.inject(Fault::LeaveBehind);
+    play_until(&mut page, |page| page.narration().contains("Fast-forwarding"));
+    page.dispatch(Action::TogglePlay);
+    assert!(!page.narration().contains("Fast-forwarding"), "{}", page.narration());
 }
 
 #[test]

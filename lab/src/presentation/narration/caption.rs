@@ -3,6 +3,7 @@
 //! In order of priority, a caption is about a violation, a missing quorum, an episode that is recent or in progress, a
 //! lasting state such as a partition, or the current write. The first two and the lasting states come from the view.
 
+use quorumscope_core::membership::Membership;
 use quorumscope_core::record::{Endpoint, Role};
 use quorumscope_core::types::{LogIndex, NodeId, Time};
 
@@ -44,6 +45,18 @@ pub struct Caption {
     pub is_idle: bool,
 }
 
+impl Caption {
+    /// Describes the outage of `node` while playback skips the writes that it misses, which pass too fast to be read.
+    /// Returns `None` if the node is up, or if a violation is more important.
+    #[must_use]
+    pub fn for_skipped_outage(view: &View, node: NodeId) -> Option<Self> {
+        if view.nodes.get(&node)?.liveness == Liveness::Up || !view.violations.is_empty() {
+            return None;
+        }
+        Some(state_caption(text!(wording::OUTAGE, node = name(view, node)), wording::OUTAGE_SKIPPED.into()))
+    }
+}
+
 /// Refers to one application of a rule.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RuleLink {
@@ -78,6 +91,18 @@ impl Narrator {
             caption.phase = phrase.phase;
         }
         caption
+    }
+
+    /// Describes the latest compaction before `position`, even if another episode would be the main event. Returns
+    /// `None` if there is none, or if a violation is more important.
+    #[must_use]
+    pub fn compaction_caption(&self, position: u64, view: &View, conditions: Conditions) -> Option<Caption> {
+        if !view.violations.is_empty() {
+            return None;
+        }
+        let episodes = before(&self.episodes, position);
+        let compaction = newest_first(episodes).find(|step| step.kind == Kind::Compacted)?;
+        Some(Moment { episodes, writes: &[], view, read_until: view.at, conditions }.describe(compaction))
     }
 }
 
@@ -279,7 +304,14 @@ impl<'a> Moment<'a> {
     fn detail(&self, step: &Observation) -> Option<String> {
         let view = self.view;
         let detail = match step.kind {
-            Kind::AttackBegan => view_model::byzantine_voters(view)?.text,
+            Kind::AttackBegan => {
+                // The text for a tolerable number promises the protocol's guarantees.
+                let byzantine = view_model::byzantine_voters(view)?;
+                if self.conditions.has_rules_off && !byzantine.too_many {
+                    return None;
+                }
+                byzantine.text
+            }
             Kind::Elected if step.protocol == ProtocolName::Pbft => {
                 let (slot, reporters) = values::last_kept_batch(view, step.peer?, step.slot.term)?;
                 fill(wording::BATCH_KEPT, &Observation { slot, nodes: reporters, ..step.clone() }, view)
@@ -384,7 +416,7 @@ fn fill(template: &str, step: &Observation, view: &View) -> String {
             "number" => step.slot.number.text(),
             "value" => value(step, view),
             "rival" => rival(step, view),
-            "quorum" => quorum_size(view),
+            "quorum" => quorum_size(step, view).unwrap_or_else(|| wording::UNKNOWN_QUORUM.into()),
             "leader" => leader_title(step.protocol).into(),
             _ => return None,
         })
@@ -401,13 +433,36 @@ fn rival(step: &Observation, view: &View) -> String {
     label.unwrap_or_else(|| wording::UNKNOWN_RIVAL.into())
 }
 
-/// The size of a quorum: `3 of 5`.
-fn quorum_size(view: &View) -> String {
-    let members = view.members();
+/// The size of the quorum that `step` depends on: `3 of 5`. Returns `None` if the view does not have its voters.
+fn quorum_size(step: &Observation, view: &View) -> Option<String> {
+    let members = deciding_members(step, view)?;
     if members.is_joint() {
-        return wording::JOINT_QUORUM.into();
+        return Some(wording::JOINT_QUORUM.into());
     }
-    text!("{needed} of {voters}", needed = view.quorum_size(&members), voters = members.voters.len())
+    Some(text!("{needed} of {voters}", needed = view.quorum_size(&members), voters = members.voters.len()))
+}
+
+/// The configuration in which the votes of `step` are counted, if there is only one and the view has it.
+fn deciding_members(step: &Observation, view: &View) -> Option<Membership> {
+    if step.epoch != view.epoch {
+        return None;
+    }
+    match step.kind {
+        // A proposer or a candidate counts in its own configuration, which the leader need not share.
+        Kind::Proposed | Kind::PreVoted | Kind::Campaigned => {
+            let members_at = |id: &NodeId| Some(view.members_at(view.nodes.get(id)?));
+            let members = members_at(step.nodes.first()?)?;
+            let has_same_voters = |own: Membership| own.voters == members.voters && own.outgoing == members.outgoing;
+            if step.nodes.iter().all(|id| members_at(id).is_some_and(has_same_voters)) { Some(members) } else { None }
+        }
+        // The voters of the previous epoch have signed the state with which an epoch begins.
+        Kind::SnapshotSent => {
+            let epoch_start = view.nodes.get(step.nodes.first()?)?.epoch_proofs().last();
+            let is_initial_state = epoch_start.is_some_and(|proof| step.slot.number <= proof.checkpoint.sequence.0);
+            if is_initial_state { None } else { Some(view.members()) }
+        }
+        _ => Some(view.members()),
+    }
 }
 
 fn leader_title(protocol: ProtocolName) -> &'static str {

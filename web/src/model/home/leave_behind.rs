@@ -10,6 +10,7 @@ use quorumscope_lab::view::View;
 
 use crate::model::Player;
 use crate::model::faults::Outage;
+use crate::model::narration::HeldSubject;
 use crate::model::speed::Speed;
 use crate::scene::motion::Micros;
 
@@ -64,6 +65,16 @@ impl LeaveBehind {
     pub(super) fn is_over(&self, cursor_time: Micros) -> bool {
         // A command rounds the time down to a whole microsecond, which is not a seek.
         self.stage == Stage::Done || (cursor_time - self.time).abs() >= Micros(1.0)
+    }
+
+    /// The subject on which the caption stays. The missed writes pass too fast to be read, and with rotating leaders
+    /// the views of the missing server would hide the compaction.
+    pub(super) fn held_subject(&self) -> Option<HeldSubject> {
+        match self.stage {
+            Stage::Down if self.rest_ms <= 0.0 => Some(HeldSubject::Outage(self.outage.node)),
+            Stage::Compacted => Some(HeldSubject::Compaction),
+            Stage::Down | Stage::CatchingUp(_) | Stage::Done => None,
+        }
     }
 
     /// Plays one frame. Returns the command that restarts the server once it is due.
