@@ -159,12 +159,17 @@ test.describe(() => {
       await button(page, name).focus();
       await recorder.hold(640);
       await page.keyboard.press("Enter");
+      await page.evaluate(() => document.activeElement.blur());
     };
 
     await lab.visit("#protocol=pbft");
     await recorder.waitFor(lab.node("n4"));
     await press("Make the primary lie");
+    await recorder.recordUntil(caption("two different proposals"));
+    await recorder.hold(1200);
     await recorder.recordUntil(caption("The lie fails"));
+    // The remaining prepares arrive.
+    await recorder.record(320);
     await recorder.hold(2000);
     await press("Crash the primary");
     await recorder.recordUntil(caption("became primary"));
