@@ -107,6 +107,12 @@ impl App {
         }
         // The search for a stale read is too slow for every frame.
         let participants = Details { stale_reads: false, ..details }.participants(&run.cursor.view);
+
+        // On a projected slide, logs inside the sides of a partition would displace roles and clients.
+        let is_single_slide = model.preferences.lecture && model.player().pair().is_none();
+        if is_single_slide && participants.groups.len() > 1 {
+            return false;
+        }
         Layout::without_scrolling(space, &participants).is_some()
     }
 
