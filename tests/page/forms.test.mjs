@@ -113,7 +113,7 @@ test("the picker follows keys between renders", async ({ lab, page }) => {
   await withoutRender(page, ["click", "scenario"], ["append", "scenario", "pbft"], ["press", "scenario", "ArrowDown"]);
   await page.getByRole("listbox").waitFor();
   await expect(page.getByTestId("scenario")).toHaveValue("pbft");
-  await withoutRender(page, ["fill", "scenario", "joint"], ["press", "scenario", "Enter"]);
+  await withoutRender(page, ["fill", "scenario", "figure 11"], ["press", "scenario", "Enter"]);
   await page.locator("[data-running=raft-figure-11]").waitFor();
 });
 

@@ -53,7 +53,9 @@ impl App {
         let view = &model.run().cursor.view;
         let has_notes = view.nodes.values().any(|node| !view.notes(node).is_empty());
         let has_log_table = model.shown_views() == Views::Both && !self.shows_board(view);
-        let fits_logs = model.shows_counterexample() || !has_notes;
+        // Beside the nodes, logs are too small for an audience. Only a comparison has no other place for them.
+        let is_slide = model.preferences.lecture && !is_paired;
+        let fits_logs = model.shows_counterexample() || !(has_notes || is_slide);
 
         Details {
             legend: has_spare_space && !model.shows_counterexample(),
@@ -107,12 +109,6 @@ impl App {
         }
         // The search for a stale read is too slow for every frame.
         let participants = Details { stale_reads: false, ..details }.participants(&run.cursor.view);
-
-        // On a projected slide, logs inside the sides of a partition would displace roles and clients.
-        let is_single_slide = model.preferences.lecture && model.player().pair().is_none();
-        if is_single_slide && participants.groups.len() > 1 {
-            return false;
-        }
         Layout::without_scrolling(space, &participants).is_some()
     }
 

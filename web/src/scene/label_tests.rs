@@ -72,7 +72,7 @@ fn higher_screens(extra_height: f64) -> [Screen; 5] {
         home("first screen at 1366×650", (969.0, 410.0)),
         laboratory("Laboratory at 390×664", (390.0, 664.0), false, (390.0, 320.0), true),
         laboratory("Laboratory at 1366×650", (1366.0, 650.0), false, (764.0, 400.0), false),
-        laboratory("lecture mode", (1280.0, 720.0), true, (800.0, 280.0), true),
+        laboratory("lecture mode", (1280.0, 720.0), true, (800.0, 280.0), false),
     ]
 }
 

@@ -43,11 +43,13 @@ impl TableDrawing<'_> {
         let name_width =
             if self.is_compact { title_width } else { self.cell_font().width(&wording::term("view", self.table.term)) };
         let row_count = self.table.reporters.len() as f64 + 1.0;
-        let height = 2.0 * PADDING + self.header_height() + row_count * ROW_PITCH + RULE_HEIGHT;
-        Size {
-            width: title_width.max(name_width + self.columns_width()) + 2.0 * PADDING * self.font_size,
-            height: height * self.font_size,
+        let mut width = title_width.max(name_width + self.columns_width());
+        let mut height = 2.0 * PADDING + self.header_height() + row_count * ROW_PITCH + RULE_HEIGHT;
+        if self.has_footnote() {
+            width = width.max(self.heading_font().width(wording::ONE_PROOF_IS_ENOUGH));
+            height += HEADING_HEIGHT;
         }
+        Size { width: width + 2.0 * PADDING * self.font_size, height: height * self.font_size }
     }
 
     /// Draws the table with its upper left corner at `corner`.
@@ -72,6 +74,10 @@ impl TableDrawing<'_> {
         ];
         for (row, reporter) in table.reporters.iter().enumerate() {
             shapes.push(label(Point::new(left, row_middle(row)), reporter.to_string(), name_font));
+        }
+        if self.has_footnote() {
+            let position = Point::new(left, proposal_y + (ROW_PITCH + HEADING_HEIGHT) / 2.0 * font_size);
+            shapes.push(label(position, wording::ONE_PROOF_IS_ENOUGH, self.heading_font().anchor(Anchor::Start)));
         }
 
         let mut column_left = right - self.columns_width();
@@ -117,6 +123,17 @@ impl TableDrawing<'_> {
             width = width.max(self.cell_font().width(&wording::report(column, report)));
         }
         width + 2.0 * CELL_PADDING * self.font_size
+    }
+
+    /// Whether the table says that it is not a vote. It does if the primary keeps a batch that some replica has not
+    /// reported.
+    fn has_footnote(self) -> bool {
+        let is_kept_without_all_reports = |column: &ReportColumn| {
+            let Report::Batch { label: proposed, .. } = &column.proposal else { return false };
+            let is_proof = |report: &Report| matches!(report, Report::Batch { label, .. } if label == proposed);
+            column.reports.iter().any(is_proof) && column.reports.contains(&Report::Nothing)
+        };
+        !self.is_compact && self.table.columns.iter().any(is_kept_without_all_reports)
     }
 
     fn header_height(self) -> f64 {

@@ -248,6 +248,9 @@ fn new_view_shows_certificates_that_its_messages_carry() {
     assert_eq!(cells("pbft-normal-case/4", "certificate"), "seat=Ann|seat=Ann");
     assert_eq!(cells("pbft-normal-case/4", "proposal"), "seat=Ann");
     assert_eq!(cells("pbft-view-change/3", "nothing"), "none|none|none|free");
+
+    let has_footnote = |page| cells(page, "new-view").contains("One signed proof is enough");
+    assert!(has_footnote("pbft-normal-case/4") && !has_footnote("pbft-view-change/3"));
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! Draws a snapshot in transit: the entries that it replaces, its state, and the replicas that have signed that state.
+//! Draws a snapshot in transit: the entries that it replaces, its state, and the replicas that have signed its hash.
 
 use quorumscope_core::record::Endpoint;
 use quorumscope_core::types::{Digest, LogIndex, NodeId};
@@ -15,6 +15,9 @@ use crate::shape::{Shape, fill, font};
 
 /// The maximum width of the state, in multiples of the font size.
 const MAX_STATE_WIDTH: f64 = 11.0;
+
+/// The height of the line that says what the receiver checks, in multiples of the font size.
+const CHECK_LINE_HEIGHT: f64 = 1.2;
 
 /// The height of the row of signers and the distance between two of them, in multiples of the font size.
 const SIGNER_ROW_HEIGHT: f64 = 1.8;
@@ -50,14 +53,18 @@ pub(super) fn draw(
     if !signers.is_empty() {
         let seats_width = signers.len() as f64 * SIGNER_SPACING * font_size;
         width = width.max(font(SOFT, font_size).width(wording::SIGNED_BY) + seats_width + font_size);
-        height += font_size * SIGNER_ROW_HEIGHT;
+        width = width.max(font(SOFT, font_size).width(wording::MUST_MATCH_HASH) + font_size);
+        height += font_size * (CHECK_LINE_HEIGHT + SIGNER_ROW_HEIGHT);
     }
 
     let corner = Point::new(-width / 2.0, -height / 2.0);
     let mut shapes = Vec::new();
     if !signers.is_empty() {
         shapes.push(cell_box((corner, (width, height)), fill(BACKGROUND).stroke(SOFT, 1.4)));
-        let row_middle = corner.moved(0.0, block_height.midpoint(height));
+        let check_bottom = block_height + font_size * CHECK_LINE_HEIGHT;
+        let check_font = font(SOFT, font_size).anchor(Anchor::Start);
+        shapes.push(Shape::text(corner.moved(font_size * 0.35, check_bottom), wording::MUST_MATCH_HASH, check_font));
+        let row_middle = corner.moved(0.0, check_bottom.midpoint(height));
         shapes.push(draw_signers(&signers, row_middle, width, font_size));
     }
     shapes.push(style.draw_snapshot(&[title], contents, (corner, (width, block_height))));

@@ -21,6 +21,7 @@ pub(super) const COMMIT_INDEX: &str = "commitIndex";
 pub(super) const SNAPSHOT: &str = "snapshot";
 pub(super) const RETAINED: &str = "also in the snapshot";
 pub(super) const SNAPSHOT_PART: &str = "part of snapshot";
+pub(super) const MUST_MATCH_HASH: &str = "must match the hash";
 pub(super) const SIGNED_BY: &str = "signed by";
 pub(super) const RETRY_REMARK: &str = ", repeats an earlier entry";
 pub(super) const BYZANTINE: &str = "Byzantine";
@@ -38,6 +39,7 @@ pub(super) const PROPOSAL_SEAT: &str = "the primary's pre-prepare";
 pub(super) const OTHER_VOTE_SEAT: &str = "≠ voted for another";
 pub(super) const WHAT_WAS_PREPARED: &str = "What was prepared?";
 pub(super) const WHAT_WAS_PREPARED_SHORT: &str = "Prepared?";
+pub(super) const ONE_PROOF_IS_ENOUGH: &str = "One signed proof is enough.";
 
 pub(super) const TREE: &str = "Block tree";
 pub(super) const EMPTY: &str = "empty";
