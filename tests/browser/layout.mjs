@@ -124,6 +124,8 @@ export function readDensity() {
   const ownText = (element) => {
     if (element.matches("select")) return element.selectedOptions[0]?.text ?? "";
     if (element.matches("input")) return element.type === "text" ? element.value : "";
+    // The number in a tally's seat is part of a symbol.
+    if (element.closest("[data-testid^=tally-]") && /^\d+$/.test(element.textContent)) return "";
     return [...element.childNodes].map((child) => (child.nodeType === Node.TEXT_NODE ? child.data : " ")).join("");
   };
   const words = visible("body *").flatMap((element) => ownText(element).split(/\s+/));
