@@ -129,8 +129,9 @@ export function readDensity() {
     return [...element.childNodes].map((child) => (child.nodeType === Node.TEXT_NODE ? child.data : " ")).join("");
   };
   const words = visible("body *").flatMap((element) => ownText(element).split(/\s+/));
+  // The log counts once. So does the caption, whose links change from moment to moment.
   const controls = visible("a[href], button, input, select, textarea, summary, [role=button], [role=slider]").map(
-    (control) => control.closest(".log > svg") ?? control,
+    (control) => control.closest(".log > svg, .hint") ?? control,
   );
   return {
     words: words.filter((word) => /[\p{L}\p{N}]/u.test(word)),
