@@ -2,12 +2,11 @@
 
 import { expect, test } from "../browser/fixtures.mjs";
 
-test("the scenario search matches synonyms", async ({ lab, page }) => {
+test("the scenario search matches names and synonyms", async ({ lab, page }) => {
   await lab.open();
   for (const [query, scenario] of [
-    ["equivocating", "pbft-two-faced-primary"],
-    ["joint", "raft-figure-11"],
-    ["network partition", "cut-off-leader"],
+    ["C_old,new", "raft-figure-11"],
+    ["network partition", "check-quorum"],
   ]) {
     await lab.openTool("scenarios");
     await page.keyboard.type(query);
@@ -20,6 +19,12 @@ test("the scenario search matches synonyms", async ({ lab, page }) => {
     await lab.expectPlaying(true);
     await lab.press("Space");
   }
+
+  // Unless the query is a name, the lesson on its topic comes first.
+  await lab.openTool("scenarios");
+  await page.keyboard.type("equivocating");
+  await expect(page.getByRole("option").nth(0)).toHaveId("link-#learn=pbft-two-faced-primary");
+  await expect(page.getByRole("option").nth(1)).toHaveId("scenario-pbft-two-faced-primary");
 });
 
 test("undo restores the scenario's name in the picker", async ({ lab }) => {
