@@ -310,6 +310,9 @@ fn check_marks(narrated: &mut NarratedRun, coverage: &mut Coverage) {
             MarkKind::Violation => &[Topic::Violation],
             _ => continue,
         };
+        // A node may enter the next view in the event in which it gives up on this one.
+        let view_at_mark = narrated.timeline.view_at(mark.position);
+        let term_at_mark = mark.node.map(|id| view_at_mark.nodes[&id].status.term.within_instance());
         let position = narrated.event_end(mark.position);
         let caption = narrated.caption_at(position);
         let view = narrated.timeline.view_at(position);
@@ -323,8 +326,7 @@ fn check_marks(narrated: &mut NarratedRun, coverage: &mut Coverage) {
 
         let steps = before(&narrated.narrator.episodes, position);
         // A replica may give up on a view again, or after the next leader is known.
-        if let (MarkKind::Election, Some(id)) = (mark.kind, mark.node) {
-            let term = view.nodes[&id].status.term.within_instance();
+        if let (MarkKind::Election, Some(id), Some(term)) = (mark.kind, mark.node, term_at_mark) {
             let has_left = |step: &Observation| step.kind == Kind::LeftView && step.nodes.contains(&id);
             let mut earlier_steps = steps.iter().filter(|step| step.at < mark.at && step.slot.term > term);
             if earlier_steps.any(|step| has_left(step) || step.kind == Kind::Elected) {
