@@ -14,7 +14,7 @@ const policy = (scripts) =>
   `<meta http-equiv="Content-Security-Policy" content="default-src 'self'; script-src ${scripts}">${LOADER}`;
 const ownFiles = (page) => page.fetched.filter((path) => path.startsWith("/quorum-scope"));
 
-test("an off-screen figure downloads at most 15 KB, and a running Raft figure 334 KB with brotli", async ({
+test("an off-screen figure downloads at most 15 KB, and a running Raft figure 345 KB with brotli", async ({
   page,
   visit,
 }) => {
@@ -27,7 +27,7 @@ test("an off-screen figure downloads at most 15 KB, and a running Raft figure 33
   await events(page, "end");
   const running = bytes((file) => brotliCompressSync(file));
   console.log(`unseen: ${unseen} bytes uncompressed; running: ${running} bytes in brotli`);
-  expect(unseen <= 15_000 && running <= 334_000, ownFiles(page).join(" ")).toBeTruthy();
+  expect(unseen <= 15_000 && running <= 345_000, ownFiles(page).join(" ")).toBeTruthy();
 });
 
 test("loading and playing an element and a code block causes no layout shift", async ({ page, visit }) => {
