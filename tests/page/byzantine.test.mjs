@@ -137,7 +137,8 @@ test("no page of the attack menu hides a node", async ({ lab, page }) => {
       const menu = await page.getByTestId("action-menu").boundingBox();
       for (const name of await page.locator(".node .name").all()) {
         const { x, y, width, height } = await name.boundingBox();
-        const isClear = x > menu.x + menu.width || x + width < menu.x || y > menu.y + menu.height || y + height < menu.y;
+        const isClear =
+          x > menu.x + menu.width || x + width < menu.x || y > menu.y + menu.height || y + height < menu.y;
         expect(isClear, `page ${number} of ${subject} hides ${await name.textContent()}`).toBe(true);
       }
     }
