@@ -169,7 +169,21 @@ impl<'a> Moment<'a> {
             }
             seen_topics.push(topic);
         }
+
+        // If leaders rotate, a replica that lags keeps missing its turn. That does not interrupt its transfer.
+        if main.kind.topic() == Topic::LeaderChange
+            && self.view.presentation().rotates_leaders
+            && let Some(transfer) = self.transfer_in_progress()
+        {
+            return Some(transfer);
+        }
         Some(main)
+    }
+
+    /// The latest snapshot transfer, if it has yet to finish.
+    fn transfer_in_progress(&self) -> Option<&'a Observation> {
+        let latest = newest_first(self.episodes).find(|step| step.kind.topic() == Topic::SnapshotTransfer)?;
+        if self.is_in_progress(latest) { Some(latest) } else { None }
     }
 
     fn is_recent(&self, step: &Observation) -> bool {

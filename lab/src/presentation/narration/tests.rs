@@ -358,7 +358,9 @@ fn check_marks(narrated: &mut NarratedRun, coverage: &mut Coverage) {
         let is_repetition = mark.kind == MarkKind::Violation && !steps.iter().any(is_first);
         assert!(has_step && (is_listed || is_repetition), "{}: {mark:?} is not among {episodes:?}", view.name);
 
-        let is_main_event = caption.topic >= topics.iter().copied().min();
+        // A failed view of a rotating leader is listed, but does not displace a transfer.
+        let yields_to_transfer = mark.kind == MarkKind::Election && caption.topic == Some(Topic::SnapshotTransfer);
+        let is_main_event = caption.topic >= topics.iter().copied().min() || yields_to_transfer;
         assert!(is_main_event, "{}: {mark:?} has the caption {caption:?}", view.name);
         if mark.kind == MarkKind::Leader && caption.topic == Some(Topic::LeaderChange) {
             let leader = mark.node.expect("a leader").to_string();
