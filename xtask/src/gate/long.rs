@@ -7,6 +7,9 @@ use std::path::Path;
 
 /// The directory of a crate, and a prefix of test names. Each must match a test.
 pub const SWEEPS: &[(&str, &str)] = &[
+    ("core", "recovery::tests::hotstuff_survivors_combine"),
+    ("core", "recovery::tests::hybrid_survivors_combine"),
+    ("core", "recovery::tests::pbft_survivors_combine"),
     ("core", "tests::checkpoints::bytes::small_limits_survive"),
     ("core", "tests::checkpoints::deferred_snapshots_survive"),
     ("core", "tests::epochs::runs::"),
@@ -37,6 +40,7 @@ pub const SWEEPS: &[(&str, &str)] = &[
     ("lab", "adversary::tests::byzantine_run_is_deterministic"),
     ("lab", "adversary::tests::f_byzantine_nodes_break_nothing"),
     ("lab", "application::tests::correct_bank_passes"),
+    ("lab", "application::tests::expiry_is_simulated"),
     ("lab", "application::tests::traces::trace_of_failed_replay"),
     ("lab", "application::tests::upgrade::correct_upgrade_passes_under"),
     ("lab", "explore::one_seed::tests::heavy_cas_runs"),
