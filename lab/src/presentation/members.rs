@@ -76,7 +76,7 @@ impl View {
         let role = node.status.role;
         let display = view_model::role_display(self.protocol_name(), node.liveness, role);
         if node.liveness == Liveness::Up && self.is_abstaining(node) {
-            return display.with_new_disk();
+            return RoleDisplay::with_new_disk();
         }
         if role != Role::Leader || node.liveness != Liveness::Up {
             return display;
@@ -88,7 +88,7 @@ impl View {
             Some(presentation.old_leader_label)
         };
         match label {
-            Some(label) => display.without_followers(label),
+            Some(label) => RoleDisplay::without_followers(label),
             None => display,
         }
     }

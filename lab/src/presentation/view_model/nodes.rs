@@ -41,13 +41,13 @@ pub struct RoleDisplay {
 
 impl RoleDisplay {
     /// The style of a node that has lost its disk and may not vote.
-    pub(crate) fn with_new_disk(self) -> Self {
-        Self { ring: RingStyle::Small, text: "new disk, no vote", ..self }
+    pub(crate) fn with_new_disk() -> Self {
+        Self { ring: RingStyle::Small, text: "new disk, no vote" }
     }
 
     /// The style of a leader without followers, such as the leader of a past view.
-    pub(crate) fn without_followers(self, label: &'static str) -> Self {
-        Self { ring: RingStyle::Plain, text: label, ..self }
+    pub(crate) fn without_followers(label: &'static str) -> Self {
+        Self { ring: RingStyle::Plain, text: label }
     }
 }
 
