@@ -1,6 +1,6 @@
 //! The narrator, which says what a cluster is doing and why.
 //!
-//! The narrator reads each record once, and keeps a typed [`Observation`] of the few that matter. It follows one write
+//! The narrator reads each record once, and keeps a typed `Observation` of the few that matter. It follows one write
 //! at a time through its phases. All other observations are the steps of episodes, such as an election or a snapshot
 //! transfer. If several nodes take the same step, each observation includes the nodes of the previous one.
 //!
