@@ -23,13 +23,8 @@ declare module "*.wasm?module" {
   export default compiled;
 }
 
-/** `wasm/package/element/build.mjs` bundles style sheets and scenarios as text. */
+/** `wasm/package/element/build.mjs` bundles style sheets as text. */
 declare module "*.css" {
-  const text: string;
-  export default text;
-}
-
-declare module "*.toml" {
   const text: string;
   export default text;
 }

@@ -65,6 +65,9 @@ pub struct Arguments {
     /// Override the scenario's seed
     #[arg(long, value_name = "N")]
     seed: Option<u64>,
+    /// The value of the scenario's slider or switch
+    #[arg(long, value_name = "VALUE")]
+    select: Option<String>,
     /// The SVG file to write [default: standard output]
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
@@ -101,7 +104,9 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
 
 fn render_svg(source: &str, arguments: &Arguments) -> Result<String, Error> {
     let &Arguments { at, from, until, lanes, logs, theme, nodes, seed, .. } = arguments;
-    let overrides = Overrides { protocol: arguments.protocol.clone(), nodes, seed, start: from.or(at), end: until };
+    let protocol = arguments.protocol.clone();
+    let selected = arguments.select.clone();
+    let overrides = Overrides { protocol, nodes, seed, start: from.or(at), end: until, selected };
     let mut figure = Figure::new(Script::read(source, &overrides)?)?;
 
     // Simulate up to the latest time that the figure can show.

@@ -9,7 +9,7 @@ use clap::Command;
 /// The headings and their commands, in display order. A test checks that each visible command occurs exactly once.
 pub const GROUPS: [(&str, &[&str]); 6] = [
     ("Simulate and test", &["run", "explore", "model-check", "test", "trace"]),
-    ("Visualize and teach", &["serve", "relay", "figure", "lesson", "challenge", "judge-logs"]),
+    ("Visualize and teach", &["serve", "relay", "figure", "embed", "lesson", "challenge", "judge-logs"]),
     ("Analyze other systems", &["analyze", "watch"]),
     ("Deploy a cluster", &["cluster", "config", "node"]),
     ("Use a running cluster", &["kv", "admin", "shards", "agent", "federation"]),

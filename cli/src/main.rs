@@ -6,6 +6,7 @@
 mod analysis;
 mod challenge;
 mod completions;
+mod embed;
 mod explore;
 mod failure;
 mod federation;
@@ -82,6 +83,7 @@ enum Command {
     Watch(analysis::watch::Arguments),
     Trace(trace::Arguments),
     Figure(figure::Arguments),
+    Embed(embed::Arguments),
     Lesson(lesson::Arguments),
     Challenge(challenge::Arguments),
     JudgeLogs(judge_logs::Arguments),
@@ -114,6 +116,7 @@ fn main() -> ExitCode {
         Command::Watch(arguments) => analysis::watch::run(arguments),
         Command::Trace(arguments) => trace::run(arguments),
         Command::Figure(arguments) => figure::run(arguments),
+        Command::Embed(arguments) => embed::run(arguments),
         Command::Lesson(arguments) => lesson::run(arguments),
         Command::Challenge(arguments) => challenge::run(arguments),
         Command::JudgeLogs(arguments) => judge_logs::run(arguments),

@@ -39,11 +39,17 @@ impl Page {
     /// The text of one file, if the page has it.
     #[must_use]
     pub fn text(&self, name: &str) -> Option<String> {
+        String::from_utf8(self.bytes(name)?).ok()
+    }
+
+    /// The contents of one file, if the page has it.
+    #[must_use]
+    pub fn bytes(&self, name: &str) -> Option<Vec<u8>> {
         match self {
-            Self::Directory(dir) => std::fs::read_to_string(dir.join(name)).ok(),
+            Self::Directory(dir) => std::fs::read(dir.join(name)).ok(),
             Self::EmbeddedFiles(EmbeddedFiles(find)) => {
                 let (bytes, _modified) = find(name)?;
-                String::from_utf8(bytes.into_owned()).ok()
+                Some(bytes.into_owned())
             }
         }
     }

@@ -1,5 +1,5 @@
 //! Generates the table of lesson pages and their scenarios for `named`, so that the engine does not embed the lesson
-//! texts. Also keeps the linker's relocations, which `xtask/split` needs to split the engine's data.
+//! texts.
 
 use std::error::Error;
 use std::fmt::Write as _;
@@ -14,9 +14,6 @@ const SCENARIO_DIRECTORIES: [&str; 2] = ["scenarios", "../../scenarios"];
 fn main() -> Result<(), Box<dyn Error>> {
     println!("cargo::rerun-if-changed=build.rs");
     println!("cargo::rerun-if-changed=lessons");
-    if env::var("CARGO_CFG_TARGET_FAMILY").is_ok_and(|family| family == "wasm") {
-        println!("cargo::rustc-link-arg-bin=quorumscope_engine=--emit-relocs");
-    }
 
     let mut files = Vec::new();
     for entry in fs::read_dir("lessons")? {

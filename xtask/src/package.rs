@@ -41,7 +41,7 @@ pub fn build() -> Result<()> {
     let bindgen = Bindgen { typescript: true, omit_default_module_path: true, ..Bindgen::default() };
     bindgen.generate(&module, "quorumscope", &dir)?;
     page::bind_tabs(&modules, page::Build::Release, &dir)?;
-    element::package(&dir)?;
+    element::package(&modules, &dir)?;
     page::build_embedded_app(&modules, &dir)?;
     paths::run(Command::new("node").arg(sources().join("build.mjs")).arg(&dir))?;
     eprintln!("the package is in {}", dir.display());

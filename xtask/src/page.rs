@@ -105,14 +105,14 @@ pub fn build_into(build: Build, out: &Path) -> Result<()> {
         (true, Build::Dev) => {
             bundle_editor(&staging)?;
             handlers::highlight(&staging.join(CODE))?;
-            element::build_unsplit(&modules, &staging)?;
+            element::build(&modules, &staging)?;
             element::copy_app(&staging, &staging)?;
         }
         (true, Build::Release) => {
             size::minify(&staging)?;
             bundle_editor(&staging)?;
             handlers::highlight(&staging.join(CODE))?;
-            element::build(&staging)?;
+            element::build(&modules, &staging)?;
             element::copy_app(&staging, &staging)?;
             size::compress(&staging)?;
         }

@@ -1,8 +1,7 @@
-//! Splits the figure engine's wasm module, minifies and compresses the web assets and checks the size budgets.
+//! Minifies and compresses the web assets and checks the size budgets.
 //!
-//! The scripts in `xtask/split` do the work. Read next: `docs/explanation/decisions/download-size.md`.
+//! The scripts in `xtask/assets` do the work. Read next: `docs/explanation/decisions/download-size.md`.
 
-use crate::bindgen::Bindgen;
 use crate::{paths, tools};
 use anyhow::{Result, ensure};
 use std::fs;
@@ -13,7 +12,7 @@ use std::process::Command;
 type FileFilter = fn(&str) -> bool;
 
 /// The size budget of each download, in brotli-compressed bytes.
-const BUDGETS: [(&str, u64, FileFilter); 12] = [
+const BUDGETS: [(&str, u64, FileFilter); 10] = [
     ("the page", 1_375_000, is_page_file),
     ("trace files", 243_000, |name| name.contains(crate::page::TRACES)),
     ("the scenario editor", 95_000, |name| name == crate::page::EDITOR),
@@ -25,9 +24,7 @@ const BUDGETS: [(&str, u64, FileFilter); 12] = [
         is_tab_file(name) && !name.contains("raft") && (name.contains("pbft") || !name.contains("quorumscope_tab"))
     }),
     ("a figure before it is visible", 15_000, |name| name == "quorum-scope.js"),
-    ("a running Raft figure", 345_000, is_figure_file),
-    ("a running PBFT figure", 540_000, |name| is_figure_file(name) || name == "quorum-scope.pbft.wasm"),
-    ("the rest of a figure", 440_000, |name| name == "quorum-scope.rest.wasm"),
+    ("a running figure", 900_000, is_figure_file),
 ];
 
 /// Whether a file counts towards the main page. This is the default for files that belong to no other download.
@@ -50,39 +47,27 @@ fn is_analyzer_file(name: &str) -> bool {
 }
 
 fn is_figure_file(name: &str) -> bool {
-    name.strip_prefix("quorum-scope.").is_some_and(|suffix| {
-        !["pbft.wasm", "rest.wasm", "standalone.js"].contains(&suffix) && !suffix.starts_with("app/")
-    })
+    name.strip_prefix("quorum-scope.").is_some_and(|suffix| suffix != "standalone.js" && !suffix.starts_with("app/"))
 }
 
-fn split_script(name: &str) -> Command {
+fn asset_script(name: &str) -> Command {
     let mut command = Command::new("node");
-    command.arg(paths::root().join("xtask/split").join(name));
+    command.arg(paths::root().join("xtask/assets").join(name));
     command
 }
 
-/// Writes `name.js`, the complete `name_bg.wasm`, and its parts `name.{first,pbft,rest}.wasm` into `dir`.
-///
-/// The first two parts contain the code that `xtask/split/visit-figure.mjs` executes.
-pub fn split(module: &Path, name: &str, dir: &Path) -> Result<()> {
-    tools::install_npm_packages()?;
-    let bindgen = Bindgen { keep_names: true, omit_default_module_path: true, ..Bindgen::default() };
-    bindgen.generate(module, name, dir)?;
-    paths::run(split_script("main.mjs").arg(module).arg(dir.join(name)))
-}
-
-/// Minifies the scripts and style sheets under `dir`, and reorders the functions of its wasm modules.
+/// Minifies the scripts and style sheets under `dir`.
 pub fn minify(dir: &Path) -> Result<()> {
     tools::install_npm_packages()?;
-    paths::run(split_script("minify.mjs").arg(dir))
+    paths::run(asset_script("minify.mjs").arg(dir))
 }
 
 /// Writes `.br` and `.gz` variants of the text and wasm files under `dir`.
 pub fn compress(dir: &Path) -> Result<()> {
-    paths::run(split_script("compress.mjs").arg(dir))
+    paths::run(asset_script("compress.mjs").arg(dir))
 }
 
-/// Prints the download sizes of the built page, checks the budgets, and tests the wasm split.
+/// Prints the download sizes of the built page, and checks the budgets.
 pub fn test() -> Result<()> {
     let mut files = Vec::new();
     for file in paths::files_in(&paths::dist())? {
@@ -94,7 +79,7 @@ pub fn test() -> Result<()> {
         }
     }
     files.sort();
-    check_budgets(&files).and(paths::run(&mut split_script("split.test.mjs")))
+    check_budgets(&files)
 }
 
 fn check_budgets(files: &[(String, u64)]) -> Result<()> {
@@ -122,7 +107,7 @@ mod tests {
     fn new_file_counts_towards_budget() {
         for (module, new_file, budget) in [
             ("laboratory/quorumscope_web_bg.wasm", "fonts/sans.woff2", 1_375_000),
-            ("quorum-scope.wasm", "quorum-scope.css", 345_000),
+            ("quorum-scope.wasm", "quorum-scope.css", 900_000),
         ] {
             assert!(check_budgets(&[(module.into(), budget)]).is_ok());
             assert!(check_budgets(&[(module.into(), budget), (new_file.into(), 1)]).is_err());

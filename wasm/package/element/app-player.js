@@ -12,7 +12,7 @@ import { milliseconds } from "./options.js";
 /** @typedef {(detail: EventDetail<"ready">) => void} OnReady */
 
 /** A frame that has loaded responds at once. After this time, it is taken to be an error page. */
-const CONNECT_TIMEOUT_MS = 20_000;
+const CONNECT_TIMEOUT_MS = 10_000;
 
 /**
  * The compiled app. All frames of the page's own origin share it, whatever the server says about caching.
@@ -112,7 +112,8 @@ export class AppPlayer {
   }
 
   /**
-   * Loads the app from the directory `appUrl`, and resolves to this player once its run has opened.
+   * Loads the app from the directory `appUrl`. Resolves to true once its run has opened, or to false if the site does
+   * not serve the app or forbids it in a frame.
    * @param {URL} appUrl
    * @param {AbortSignal} signal
    * @param {Fail} fail
@@ -121,24 +122,38 @@ export class AppPlayer {
     const options = optionsOf(this.#host, this.#kind, this.source);
     this.#signal = signal;
     const url = new URL("frame.html", appUrl);
-    if (url.origin === origin) {
-      this.#iframe.appModule = sharedModule(appUrl);
-      this.#iframe.appModule.catch(fail);
-    }
-    this.#iframe.src = /** @type {string} */ (/** @type {string | URL} */ (url));
+    this.#iframe.src = url.href;
     this.refresh();
     this.#frame.append(this.#iframe);
     this.#info = await new Promise((resolve, reject) => {
+      const onMissing = () => {
+        this.#remove();
+        if (this.#info) fail(new Error(`${url} did not start again.`));
+        resolve(undefined);
+      };
       // A frame loads again if its element is moved in the document.
-      this.#iframe.onload = () => this.#connect(url, options, resolve, fail);
+      this.#iframe.onload = () => {
+        if (url.origin === origin) {
+          if (!this.#iframe.contentDocument?.getElementById("embedded")) return onMissing();
+          this.#iframe.appModule = sharedModule(appUrl);
+          this.#iframe.appModule.catch(fail);
+        }
+        this.#connect(url, options, resolve, fail);
+        // The document of another origin cannot be inspected.
+        this.#timer = setTimeout(onMissing, CONNECT_TIMEOUT_MS);
+      };
       signal.addEventListener("abort", () => {
-        this.#disconnect();
-        this.#iframe.remove();
+        this.#remove();
         this.#pending?.reject(signal.reason);
         reject(signal.reason);
       });
     });
-    return this;
+    return Boolean(this.#info);
+  }
+
+  #remove() {
+    this.#disconnect();
+    this.#iframe.remove();
   }
 
   /**
@@ -151,10 +166,6 @@ export class AppPlayer {
     this.#disconnect();
     const { port1, port2 } = new MessageChannel();
     this.#port = port1;
-    this.#timer = setTimeout(
-      () => fail(new Error(`${url} did not start. The site must serve it and allow it in a frame.`)),
-      CONNECT_TIMEOUT_MS,
-    );
     /** @param {MessageEvent<FrameMessage>} event */
     port1.onmessage = ({ data: { type, detail } }) => {
       if (type === "connected") clearTimeout(this.#timer);

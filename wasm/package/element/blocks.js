@@ -1,11 +1,13 @@
 // Inserts a figure above each code block whose first line is `#: quorum-scope`. A block that contains only `#:` lines
 // is hidden, because it has no scenario text to show. So is a lesson or a challenge, whose text contains the answers.
 // Class names differ between site generators, so blocks are detected by their first line only.
+// cli/src/embed/page.rs does the same for a built site.
 
 import { kindOf } from "./content.js";
 import { make } from "./dom.js";
 import { TAG } from "./element.js";
 import { OPTIONS } from "./options.js";
+import { storedPoster } from "./poster.js";
 
 /** @import { Host } from "./types.js" */
 
@@ -52,6 +54,8 @@ function drawBlock(block) {
   drawnBlocks.delete(block);
   const header = FIRST_LINE.exec(text);
   if (!header) return;
+  const box = outermost(block);
+  if (box.previousElementSibling?.matches(`${TAG}[data-block]`)) return;
   const figure = /** @type {Host} */ (make(TAG, { scenario: text }));
   for (const [, name, quoted, bare] of header[1].matchAll(PAIR)) {
     // A block may be untrusted input such as a visitor's comment, so it must not set attributes like onclick.
@@ -60,9 +64,9 @@ function drawBlock(block) {
   }
   // A block that refers to its scenario by name or URL can still add captions.
   if (figure.scenario !== text || figure.src) {
-    figure.captions = [...text.matchAll(/^#: *(?:mark +)?(\d\S*) +(.+)/gm)].map(([, at, text]) => ({ at, text }));
+    figure.captions = [...text.matchAll(/^#: *(\d\S*) +(.+)/gm)].map(([, at, text]) => ({ at, text }));
   }
-  const box = outermost(block);
+  figure.append(storedPoster(text) ?? "");
   const hasAnswers = ["lesson", "challenge"].includes(kindOf(figure, text));
   const hidden = /^(?! *#:).*\S/m.test(text.trim()) && !hasAnswers ? null : box;
   // The host page's style sheet may override the `hidden` attribute.

@@ -1,7 +1,7 @@
 // Bundles the element: `node build.mjs ENGINE OUT [--package]`. ENGINE is the directory with wasm-bindgen's engine.js
 // and engine_bg.wasm. Called by `cargo xtask page` and `cargo xtask package`.
 
-import { copyFileSync, existsSync, readFileSync } from "node:fs";
+import { copyFileSync, readFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { resolve } from "node:path";
 import { fileURLToPath } from "node:url";
@@ -35,7 +35,6 @@ function bundle(entry, file, format) {
     external: ["./quorum-scope.inline.js", "./quorum-scope.figure.js"],
     define: { PACKED_WASM: JSON.stringify(packed) },
     banner: { js: "/*! Quorumscope, MIT OR Apache-2.0 */" },
-    loader: { ".toml": "text" },
     plugins: [cssAsText],
   });
 }
@@ -43,13 +42,7 @@ function bundle(entry, file, format) {
 await bundle("loader", "quorum-scope.js", "iife");
 await bundle("figure", "quorum-scope.figure.js", "esm");
 await bundle("standalone", "quorum-scope.standalone.js", "iife");
-// An unoptimised engine is not split. The player then never requests a later part.
-const isSplit = existsSync(resolve(engine, "engine.rest.wasm"));
-copyFileSync(isSplit ? resolve(engine, "engine.first.wasm") : wasm, resolve(out, "quorum-scope.wasm"));
-if (isSplit) {
-  for (const part of ["pbft", "rest"])
-    copyFileSync(resolve(engine, `engine.${part}.wasm`), resolve(out, `quorum-scope.${part}.wasm`));
-}
+copyFileSync(wasm, resolve(out, "quorum-scope.wasm"));
 if (forPackage) {
   await bundle("module", "element.js", "esm");
   await bundle("inline", "quorum-scope.inline.js", "esm");

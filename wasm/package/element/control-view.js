@@ -2,11 +2,13 @@
 
 import { make } from "./dom.js";
 
-/** @import { Control } from "./control.js" */
+/** @import { Control } from "./types.js" */
 
 export class ControlView {
   element;
   #control;
+  /** The value that the figure shows. */
+  #selected;
   #select;
   /** @type {HTMLInputElement[]} */
   #inputs = [];
@@ -26,15 +28,17 @@ export class ControlView {
   constructor(control, select) {
     const { kind, label, values } = control;
     this.#control = control;
+    this.#selected = control.selected;
     this.#select = select;
     const widget = kind === "slider" ? this.#slider(values) : this.#switch(values);
     this.element = make("div", { id: "control", part: "control" }, make("span", { id: "label" }, label), widget);
     this.show();
   }
 
-  /** Shows the control's current value, unless the user has already moved on to another. */
-  show() {
-    const { kind, values, selected } = this.#control;
+  /** Shows the value `selected`, unless the user has already moved on to another. */
+  show(selected = this.#selected) {
+    const { kind, values } = this.#control;
+    this.#selected = selected;
     const position = this.#wanted ?? values.indexOf(selected);
     if (kind === "switch") {
       this.#inputs[position].checked = true;
@@ -82,5 +86,6 @@ export class ControlView {
       await this.#select(this.#control.values[reached]);
     }
     this.#wanted = undefined;
+    this.show();
   }
 }

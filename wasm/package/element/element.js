@@ -14,6 +14,7 @@ import {
   isSet,
   propertyOf,
 } from "./options.js";
+import { posterOf } from "./poster.js";
 
 /** @import { Caption, Options, QuorumScopeElement } from "./api.js" */
 /** @import { AppKind, ContentPlayer, Kind, Method, Open, ReflectedOptions } from "./types.js" */
@@ -60,6 +61,11 @@ let loadAppPlayer;
  */
 let locateFiles;
 
+/** @type {(value?: unknown) => void} */
+let onEngineStarted;
+/** The queue of the figures that start out of view, one at a time. It waits until another figure has needed the engine. */
+let backgroundStarts = new Promise((resolve) => (onEngineStarted = resolve));
+
 /** Resolves to the URL of the app's directory, if it is known. */
 async function locateApp() {
   const declared = document.querySelector('meta[name="quorum-scope-app"]')?.getAttribute("content");
@@ -90,6 +96,8 @@ class QuorumScope extends Base {
   /** @type {IntersectionObserver | undefined} */
   #observer;
   #visible = false;
+  /** Whether the element has its initial options. An upgrade reports them as changes. */
+  #hasConnected = false;
   /** @type {LoadAttempt | undefined} */
   #run;
 
@@ -115,8 +123,12 @@ class QuorumScope extends Base {
       // Instant navigation in MkDocs Material assigns `src` to itself, which must not remove the attribute.
       if (value !== undefined) /** @type {Properties} */ (this)[name] = value;
     }
+    // `quorumscope embed` passes the captions of a code block that refers to its scenario by name or URL.
+    if (!this.#hasConnected && this.dataset.captions) this.#captions = JSON.parse(this.dataset.captions);
+    this.#hasConnected = true;
     this.#showFrame();
     if (!globalThis.IntersectionObserver) return;
+    backgroundStarts = backgroundStarts.then(() => this.#startForPrint()).catch(() => {});
     this.#observer ??= new IntersectionObserver((entries) => {
       this.#visible = /** @type {IntersectionObserverEntry} */ (entries.at(-1)).isIntersecting;
       this.#followTheme();
@@ -142,6 +154,7 @@ class QuorumScope extends Base {
    */
   attributeChangedCallback(name, before, after) {
     if (before === after || !this.isConnected) return;
+    if (this.#hasConnected && RUN_OPTIONS.includes(name)) posterOf(this)?.element.remove();
     this.#showFrame();
     const changesRun = this.#run?.isFramed ? !COMMON_OPTIONS.includes(name) : RUN_OPTIONS.includes(name);
     if (changesRun || this.#run?.error) return this.#discard();
@@ -178,7 +191,7 @@ class QuorumScope extends Base {
   }
 
   get selected() {
-    return this.#run?.player?.control?.selected ?? null;
+    return this.#run?.player?.selected ?? null;
   }
 
   get ready() {
@@ -188,7 +201,8 @@ class QuorumScope extends Base {
   #showFrame() {
     this.#size.replaceSync?.(heightRules(this, this.#run?.kind ?? kindOf(this, this.scenario ?? "")));
     this.#frame.setAttribute("aria-label", this.label ?? "Live figure of a cluster");
-    const image = this.poster && make("img", { loading: "lazy", alt: this.label ?? "", src: this.poster });
+    const showsImage = this.poster && !posterOf(this);
+    const image = showsImage && make("img", { loading: "lazy", alt: this.label ?? "", src: `${this.poster}` });
     this.#poster.replaceChildren(image || this.#slot);
     this.#followTheme();
   }
@@ -212,13 +226,20 @@ class QuorumScope extends Base {
   /** @param {string} text */
   #showStatus(text) {
     this.#status.textContent = text;
-    this.#status.hidden = this.#poster.hidden = Boolean(this.#run?.player);
+    this.#poster.hidden = Boolean(this.#run?.player);
     this.#frame.classList.toggle("failed", this.state === "error");
   }
 
   #wake() {
     if (this.#visible) this.#start();
     this.#run?.player?.setVisible(this.#visible);
+  }
+
+  /** Printing cannot wait for a figure, so one without a poster starts in advance. A frame would download the app. */
+  async #startForPrint() {
+    if (this.#run || !this.isConnected || this.poster || posterOf(this)) return;
+    const source = await sourceOf(this, new AbortController().signal);
+    if (this.isConnected && kindOf(this, source) === "figure") await this.#start().ready;
   }
 
   #start() {
@@ -233,12 +254,13 @@ class QuorumScope extends Base {
 
   /** @param {LoadAttempt} run */
   async #load(run) {
-    this.#showStatus("Loading the figure…");
+    this.#showStatus(posterOf(this) ? "" : "Loading the figure…");
     run.player = await this.#open(run);
     run.stop.signal.throwIfAborted();
     this.#showStatus("");
     this.#wake();
     run.player.begin();
+    if (!run.isFramed) onEngineStarted();
   }
 
   /**
@@ -260,9 +282,14 @@ class QuorumScope extends Base {
       run.isFramed = true;
       const { AppPlayer } = await loadAppPlayer();
       signal.throwIfAborted();
-      return new AppPlayer(this, this.#frame, /** @type {AppKind} */ (run.kind), source).open(appUrl, signal, fail);
+      const player = new AppPlayer(this, this.#frame, /** @type {AppKind} */ (run.kind), source);
+      if (await player.open(appUrl, signal, fail)) return player;
+      if (run.kind !== "cluster") {
+        throw new Error(`${appUrl}frame.html did not start. The site must serve it and allow it in a frame.`);
+      }
+      run.isFramed = false;
     }
-    // Without the app, a figure shows the default cluster.
+    // Without a frame of the app, a figure shows the default cluster.
     if (run.kind !== "figure" && run.kind !== "cluster") {
       throw new Error(
         `A ${run.kind} needs the directory quorum-scope.app. Serve it, and add <meta name="quorum-scope-app" content="URL">.`,

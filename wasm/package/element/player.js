@@ -1,20 +1,18 @@
 // Plays one run: manages the clock, pause points, commands and events. It computes only while the figure is visible or
 // a method call is pending. Read next: view.js.
 
+import { spans } from "engine";
 import { exportFigure } from "./export.js";
 import { listOf, milliseconds } from "./options.js";
-import { describeOutcome } from "./outcome.js";
-import { isTrap } from "./run.js";
-import { cancelFrame, nextTask, requestFrame } from "./slices.js";
+import { posterOf } from "./poster.js";
+import { cancelFrame, inSlices, nextTask, requestFrame } from "./slices.js";
 import { View } from "./view.js";
 import { STRINGS } from "./strings.js";
 
 /** @import { Cluster, ExportOptions, Format, NodeName, Time } from "./api.js" */
-/** @import { Control } from "./control.js" */
-/** @import { Run } from "./run.js" */
-/** @import { EventName, Fail, Figure, FigureInfo, FrameOptions, Host, Mark, Method } from "./types.js" */
+/** @import { EventName, Fail, Figure, FigureInfo, FrameOptions, Host, Mark, Method, Span } from "./types.js" */
 
-/** @typedef {Method | "mount" | "restore" | "toggle" | "jump" | "link"} PlayerMethod A method that `call` can queue. */
+/** @typedef {Method | "toggle" | "toggleNode" | "scrub" | "jump" | "link"} PlayerMethod A method that `call` can queue. */
 
 /** The maximum real time that one frame can advance playback by, so that a slow frame skips nothing. */
 const FRAME_MS_MAX = 100;
@@ -26,15 +24,24 @@ const NARROW_WIDTH = 480;
 /** @param {NodeName} node */
 const nodeName = (node) => (typeof node === "number" ? `n${node}` : node);
 const quote = JSON.stringify;
+/** @param {Span[]} parts */
+const plainText = (parts) => parts.map(({ text }) => text).join("");
+
+/** @typedef {(selected?: string) => Figure} Build Creates the engine's figure, with its control at this value. */
 
 export class Player {
   /** @type {"paused" | "playing"} */
   state = "paused";
   time = 0;
   #host;
-  #run;
+  #build;
   #signal;
   #fail;
+  /**
+   * Set by `mount`.
+   * @type {Figure}
+   */
+  #figure = /** @type {never} */ (undefined);
   /**
    * Set by `mount`.
    * @type {View}
@@ -53,61 +60,74 @@ export class Player {
   #opening = false;
   /**
    * The caption that replaces the narration. `remaining` is in real milliseconds.
-   * @type {{ text: string, remaining: number } | undefined}
+   * @type {{ spans: Span[], remaining: number } | undefined}
    */
   #caption;
   #visible = false;
   /** @type {number | undefined} */
   #lastFrame;
-  /** @type {Promise<unknown>} */
-  #queue = Promise.resolve();
+  /** @type {(value?: unknown) => void} */
+  #startQueue = () => {};
+  /** The reader's early clicks wait here until `begin`. */
+  #queue = new Promise((resolve) => (this.#startQueue = resolve));
   #pending = 0;
   #reducedMotion = matchMedia("(prefers-reduced-motion: reduce)");
 
-  /** @param {{ host: Host, source: string, control: Control | null, run: Run, signal: AbortSignal, fail: Fail }} parts */
-  constructor({ host, source, control, run, signal, fail }) {
+  /** @param {{ host: Host, source: string, build: Build, signal: AbortSignal, fail: Fail }} parts */
+  constructor({ host, source, build, signal, fail }) {
     this.source = source;
-    this.control = control;
     this.#host = host;
-    this.#run = run;
+    this.#build = build;
     this.#signal = signal;
     this.#fail = fail;
     signal.addEventListener("abort", () => {
       cancelFrame(this.#tick);
       this.#view?.remove();
+      this.#startQueue();
+      try {
+        this.#figure?.free();
+      } catch {
+        // A call that has trapped still borrows the object.
+      }
     });
   }
 
-  /** Undefined while the run has no figure. Only `call` and `restore` can observe that. */
-  get #figure() {
-    return /** @type {Figure} */ (this.#run.figure);
+  /** The value of the figure's control, if it has one. */
+  get selected() {
+    return this.#info.control?.selected;
   }
 
   /**
-   * Simulates up to the first frame and shows it. The browser compiles each wasm function lazily on its first call,
-   * so each stage runs in a separate task.
+   * Waits for `engine`, simulates up to the first frame and shows it. A figure with a poster shows its buttons at once.
+   * The browser compiles each wasm function lazily on its first call, so each stage runs in a separate task.
    * @param {HTMLElement} frame
+   * @param {Promise<unknown>} engine
    */
-  async mount(frame) {
+  async mount(frame, engine) {
     const pause = () => nextTask(this.#signal);
-    this.#run.reset();
+    const poster = posterOf(this.#host);
+    if (poster) this.#view = new View(this.#host, frame, this, poster.control, poster);
+    await engine;
     await pause();
-    this.#info = this.#figure.info();
-    this.#opening = !this.#autoplays() && (this.#host.start === null || this.control !== null);
+    this.#restart();
+    await pause();
+    this.#opening = !this.#autoplays() && (this.#host.start === null || Boolean(this.#info.control));
     await (this.#opening ? this.#moveToPreview() : this.#moveTo(this.#info.start));
     await pause();
     // Warm-up: compiles the rendering code. The result is discarded, so this task causes no layout.
     this.#figure.frame(this.time, { width: 720, height: 490, panels: this.#panels(), theme: "page" });
     await pause();
-    this.#view ??= new View(this.#host, frame, this);
+    this.#view ??= new View(this.#host, frame, this, this.#info.control);
     await pause();
+    this.#draw();
   }
 
-  /** Starts playback if `autoplay` applies, and dispatches `qs-ready`. */
+  /** Dispatches `qs-ready`, and carries out the early clicks, or else starts playback if `autoplay` applies. */
   begin() {
-    if (this.#autoplays()) this.call("play").catch(this.#fail);
+    if (this.#autoplays() && !this.#pending) this.call("play").catch(this.#fail);
     const { name, protocol, nodes, start, end } = this.#info;
     this.#emit("ready", { name, protocol, nodes, start, end });
+    this.#startQueue();
   }
 
   /** @param {boolean} visible */
@@ -128,8 +148,7 @@ export class Player {
     try {
       this.#onFrame(now);
     } catch (error) {
-      if (this.#run.canRecover(error)) this.call("restore", this.#figure).catch(this.#fail);
-      else this.#fail(/** @type {Error} */ (error));
+      this.#fail(/** @type {Error} */ (error));
     }
   };
 
@@ -143,34 +162,22 @@ export class Player {
     this.#pending++;
     this.refresh();
     const result = this.#queue.then(async () => {
-      const before = this.#figure;
       try {
         this.#signal.throwIfAborted();
-        const value = await this.#run.attempt(this.time, () =>
-          /** @type {(...values: Parameters<Player[Name]>) => ReturnType<Player[Name]>} */ (this[method])(...values),
-        );
-        await this.#run.attempt(this.time, () => this.#draw());
+        const run = /** @type {(...values: Parameters<Player[Name]>) => ReturnType<Player[Name]>} */ (this[method]);
+        const value = await run.apply(this, values);
+        this.#draw();
         return value;
       } catch (error) {
-        if (isTrap(error) || !this.#figure) this.#fail(/** @type {Error} */ (error));
+        if (error instanceof WebAssembly.RuntimeError) this.#fail(error);
         throw error;
       } finally {
-        // A rebuilt figure has been simulated only up to the current time.
-        if (this.#figure !== before) this.#complete = false;
         this.#pending--;
         this.refresh();
       }
     });
     this.#queue = result.catch(() => {});
     return /** @type {Promise<Awaited<ReturnType<Player[Name]>>>} */ (result);
-  }
-
-  /**
-   * Rebuilds the `corrupt` figure, unless a retry has done so already.
-   * @param {Figure} corrupt
-   */
-  async restore(corrupt) {
-    if (this.#figure === corrupt) await this.#run.restore(this.time);
   }
 
   async play() {
@@ -189,8 +196,20 @@ export class Player {
 
   /** @param {Time} time */
   async seek(time) {
+    const before = this.time;
     await this.#moveTo(milliseconds(time));
+    if (this.time !== before) this.#view.fitPicture();
     this.#opening = false;
+  }
+
+  /**
+   * Pauses at a position between the start (0) and the end (1).
+   * @param {number} fraction
+   */
+  async scrub(fraction) {
+    const { start, end } = this.#info;
+    await this.seek(start + (end - start) * fraction);
+    this.pause();
   }
 
   /**
@@ -198,7 +217,7 @@ export class Player {
    * @param {number} direction
    */
   async jump(direction) {
-    await this.#run.prepare(this.#info.end);
+    await this.#prepare(this.#info.end);
     const times = this.#figure.marks().map(({ at }) => at);
     const next = Math.min(this.#info.end, ...times.filter((at) => at > this.time));
     const previous = Math.max(this.#info.start, ...times.filter((at) => at < this.time));
@@ -207,19 +226,15 @@ export class Player {
   }
 
   async reset() {
-    this.#run.reset();
-    this.#runChanged();
+    this.#restart(this.selected);
     await this.seek(this.#info.start);
     this.pause();
   }
 
   /** @param {string | number} value */
   async select(value) {
-    if (!this.control) throw new Error(STRINGS.noControl);
-    this.control.select(value);
+    this.#restart(String(value));
     this.pause();
-    this.#run.reset();
-    this.#runChanged();
     this.#opening = true;
     await this.#moveToPreview();
   }
@@ -241,6 +256,15 @@ export class Player {
   /** @param {NodeName} node */
   restart(node) {
     return this.#command(`restart = ${quote(nodeName(node))}`);
+  }
+
+  /**
+   * Crashes a node, or restarts it if it is down.
+   * @param {string} id
+   */
+  toggleNode(id) {
+    const isDown = this.cluster().nodes.some((node) => node.id === id && !["up", "paused"].includes(node.liveness));
+    return isDown ? this.restart(id) : this.crash(id);
   }
 
   /** @param {NodeName[][] | [NodeName[][]]} groups */
@@ -270,11 +294,11 @@ export class Player {
   }
 
   /**
-   * Shows `text` in place of the narration.
-   * @param {string} text
+   * Shows `parts` in place of the narration.
+   * @param {Span[]} parts
    */
-  showMessage(text) {
-    this.#caption = { text, remaining: text.length * READING_MS_PER_LETTER };
+  showMessage(parts) {
+    this.#caption = { spans: parts, remaining: plainText(parts).length * READING_MS_PER_LETTER };
   }
 
   /** Returns the URL fragment that opens the run at the current time in Quorumscope. */
@@ -284,7 +308,7 @@ export class Player {
 
   /** @param {string} step */
   async #command(step) {
-    await this.#run.command(this.time, step);
+    await inSlices(this.#signal, () => this.#figure.command(this.time, step));
     const known = new Set(this.#marks.map((mark) => quote(mark)));
     this.#runChanged();
     await this.seek(this.time);
@@ -294,6 +318,25 @@ export class Player {
     }
   }
 
+  /**
+   * Replaces the run with a new one that has no commands. If that fails, the old run stays.
+   * @param {string} [selected]
+   */
+  #restart(selected) {
+    const figure = this.#build(selected);
+    this.#figure?.free();
+    this.#figure = figure;
+    this.#runChanged();
+  }
+
+  /**
+   * Simulates up to `time`.
+   * @param {number} time
+   */
+  #prepare(time) {
+    return inSlices(this.#signal, () => this.#figure.prepare(time));
+  }
+
   #runChanged() {
     this.#info = this.#figure.info();
     this.#complete = false;
@@ -301,7 +344,7 @@ export class Player {
 
   /** A figure with a control rests on its outcome. Others rest on a moment at which something happens. */
   async #moveToPreview() {
-    if (this.control) return this.#moveTo(this.#info.end);
+    if (this.#info.control) return this.#moveTo(this.#info.end);
     await this.#moveTo(this.#info.poster);
     await this.#moveTo(this.#figure.opening());
   }
@@ -309,12 +352,12 @@ export class Player {
   /** @param {number} wanted */
   async #moveTo(wanted) {
     const time = Math.min(Math.max(wanted, this.#info.start), this.#info.end);
-    await this.#run.prepare(time);
+    await this.#prepare(time);
     this.time = time;
     this.#marks = this.#figure.marks();
     this.#caption = undefined;
     const mark = this.#marks.find(({ at, kind }) => at === time && kind === "caption");
-    if (mark) this.showMessage(mark.caption);
+    if (mark) this.showMessage(spans(mark.caption));
   }
 
   /** @param {number} now */
@@ -345,9 +388,13 @@ export class Player {
     const stops = listOf(this.#host.pauseAt ?? "caption");
     const stop = events.find(({ type }) => stops.includes(type));
     this.time = stop?.at ?? next;
-    if (stop) this.showMessage(stop.text);
+    if (stop) this.showMessage([{ text: stop.text }]);
     for (const { type, ...detail } of events.filter(({ at }) => at <= this.time)) {
-      if (type === "caption") this.showMessage(detail.text);
+      if (type === "caption") {
+        const parts = spans(detail.text);
+        this.showMessage(parts);
+        detail.text = plainText(parts);
+      }
       this.#emit(type, detail);
     }
     const ended = this.time >= this.#info.end;
@@ -382,33 +429,28 @@ export class Player {
       theme: "page",
       still: this.#reducedMotion.matches,
     };
-    const outcome = this.#outcome();
-    const text =
-      outcome?.text || this.#caption?.text || (this.#opening && this.#info.about) || this.#figure.narration(this.time);
+    const outcome = this.time >= this.#info.end ? this.#figure.outcome() : undefined;
     this.#view.show({
       info: this.#info,
       marks: this.#marks,
       svg: this.#figure.frame(this.time, { ...style, playing: this.state === "playing" }),
       nodes: this.#figure.nodes(this.time, style),
-      text: text || (this.control ? "" : STRINGS.hint),
+      text: outcome?.text ? [{ text: outcome.text }] : this.#captionText(),
       stressed: Boolean(this.#caption) && !this.#opening && !outcome,
       outcome,
       offer: this.#offer(),
     });
   }
 
-  /** Describes the result of the run if the figure has a control and has reached its end. */
-  #outcome() {
-    const { protocol, start, end } = this.#info;
-    if (!this.control || this.time < end) return undefined;
-    const { requests, ...state } = this.#figure.state(end);
-    return describeOutcome(this.control.facts, {
-      ...state,
-      protocol,
-      end,
-      events: this.#figure.events(start, end),
-      requests: requests.filter(({ sent }) => sent >= start),
-    });
+  /**
+   * Only the author's text has markup. The narration contains names, keys and values, which may look like it.
+   * @returns {Span[]}
+   */
+  #captionText() {
+    const { about, control } = this.#info;
+    if (this.#caption) return this.#caption.spans;
+    if (this.#opening && about) return spans(about);
+    return [{ text: this.#figure.narration(this.time) || (control ? "" : STRINGS.hint) }];
   }
 
   /** Returns the label of the button next to the caption, or "" if the figure is not waiting for the user. */

@@ -6,6 +6,7 @@ export const STRINGS = {
   fromStart: "Play from the start",
   resume: "Continue",
   again: "Play again",
+  loading: "Loading…",
   reset: "Reset",
   time: "Time",
   open: "Open in Quorumscope",
@@ -20,12 +21,6 @@ export const STRINGS = {
   noVideo: "This browser cannot record video. Export an animated SVG instead.",
   longVideo: "The video would be longer than two minutes. Choose an earlier end or a higher speed.",
   emptyRange: "Nothing to export: the start must be before the end.",
-  noControl: "This figure has no control. Declare one in its scenario, such as #: slider Nodes: 3 | [5] | 7",
-  /** @type {(control: { label: string, selected: string }, message: string) => string} */
-  withValue: ({ label, selected }, message) => `${label} = ${selected}: ${message}`,
   /** @type {(format: string, known: string[]) => string} */
   noFormat: (format, known) => `Unknown format "${format}". Choose from ${known.join(", ")}.`,
-  /** @type {(message: string, name: string) => string} */
-  notAScenario: (message, name) =>
-    `${message}\nFor a lesson or a challenge, write lesson="${name}" or challenge="${name}".`,
 };

@@ -1,10 +1,8 @@
 // The types that the element's scripts share. This file is not shipped; api.d.ts declares the public interface.
 
 import type { Figure as Bindings } from "engine";
-import type { OperationView } from "../../src/shapes.js";
 import type { Caption, Cluster, ExportOptions, Options, QuorumScopeElement } from "./api.js";
 import type { QuorumScopeEventMap, Theme, create } from "./api.js";
-import type { Control } from "./control.js";
 
 // The element.
 
@@ -33,7 +31,7 @@ export interface ContentPlayer {
   state: "paused" | "playing";
   time: number;
   source: string;
-  control?: Control | null;
+  selected?: string;
   begin(): void;
   setVisible(visible: boolean): void;
   refresh(): void;
@@ -75,7 +73,7 @@ export interface Figure extends Bindings {
   nodes(at: number, options: FrameOptions): NodeShape[];
   marks(): Mark[];
   events(from: number, to: number): FigureEvent[];
-  state(at: number): FigureState;
+  outcome(): Outcome | undefined;
 }
 
 export interface FigureInfo {
@@ -86,6 +84,25 @@ export interface FigureInfo {
   start: number;
   end: number;
   poster: number;
+  control?: Control;
+}
+
+/** A figure's slider or switch. */
+export interface Control {
+  kind: "slider" | "switch";
+  label: string;
+  /** The names of the values, in display order. */
+  values: string[];
+  selected: string;
+}
+
+/** A part of a text that has one style. */
+export interface Span {
+  text: string;
+  code?: boolean;
+  strong?: boolean;
+  emphasis?: boolean;
+  href?: string;
 }
 
 export interface FrameOptions {
@@ -105,6 +122,7 @@ export interface FrameOptions {
 /** A node's circle in the picture, in CSS pixels. */
 export interface NodeShape {
   id: string;
+  name: string;
   x: number;
   y: number;
   r: number;
@@ -126,27 +144,19 @@ export type FigureEvent = { at: number; text: string; node?: string } & (
   | { type: "fault" | "change" }
 );
 
-export interface FigureState {
-  /** The name of the first violated property. */
-  violation?: string;
-  values: { node: string; key: string; value: string }[];
-  requests: ClientRequest[];
-}
-
-/** `completed`, `verdict` and `result` are absent while the client waits. */
-export interface ClientRequest extends Pick<OperationView, "operation" | "verdict" | "result"> {
-  client: string;
-  /** Whether the operation only reads. `operation` and `result` are for display. */
-  isRead: boolean;
-  sent: number;
-  completed?: number;
+export interface Outcome {
+  text: string;
+  violated: boolean;
 }
 
 // The player.
 
-export interface Outcome {
-  text: string;
-  violated: boolean;
+/** The picture that `quorumscope embed` has put into an element. */
+export interface Poster {
+  element: HTMLElement;
+  control?: Control;
+  /** Whether it shows a preview, so that playback begins with a jump to the start. */
+  isOpening: boolean;
 }
 
 /** The content of one frame of the view. */
@@ -155,7 +165,7 @@ export interface Scene {
   marks: Mark[];
   svg: string;
   nodes: NodeShape[];
-  text: string;
+  text: Span[];
   /** Whether `text` is a caption or a message instead of the narration. */
   stressed: boolean;
   outcome: Outcome | undefined;

@@ -1,5 +1,5 @@
 // The controls around the engine's SVG. The SVG is replaced on every frame. The buttons that overlay its nodes are
-// reused, so they keep keyboard focus.
+// reused, so they keep keyboard focus. Until the first frame, the view lies over the poster and shows only its buttons.
 
 import { stylesheet } from "engine";
 import { TRANSPORT, TRANSPORT_ICONS } from "../../../web/static/shell/parts.js";
@@ -7,12 +7,12 @@ import CONTROL_CSS from "./control.css";
 import VIEW_CSS from "./view.css";
 import { ControlView } from "./control-view.js";
 import { make, sheetOf } from "./dom.js";
+import { pictureSize } from "./poster.js";
 import { STRINGS } from "./strings.js";
 
 /** @import { Theme } from "./api.js" */
-/** @import { Control } from "./control.js" */
 /** @import { Player, PlayerMethod } from "./player.js" */
-/** @import { Host, Scene, ViewParts } from "./types.js" */
+/** @import { Control, Host, Poster, Scene, Span, ViewParts } from "./types.js" */
 
 /** @typedef {{ [Name in PlayerMethod]: [Name, ...Parameters<Player[Name]>] }[PlayerMethod]} PlayerCall */
 
@@ -65,6 +65,21 @@ const MARKUP = `
 
 /** @type {CSSStyleSheet | undefined} */
 let viewSheet;
+/** @type {CSSStyleSheet | undefined} */
+let pictureSheet;
+
+/**
+ * The engine has checked each link's URL.
+ * @param {Span} span
+ */
+function renderSpan({ text, code, strong, emphasis, href }) {
+  /** @type {Node | string} */
+  let node = text;
+  if (code) node = make("code", {}, node);
+  if (emphasis) node = make("em", {}, node);
+  if (strong) node = make("strong", {}, node);
+  return href ? make("a", { href, target: "_blank", rel: "noopener noreferrer" }, node) : node;
+}
 
 export class View {
   /**
@@ -72,17 +87,25 @@ export class View {
    * @type {{ width: number, height: number }}
    */
   size = /** @type {never} */ (undefined);
-  #root = make("div", { id: "player", tabindex: -1, lang: "en" });
+  /**
+   * The size of the poster's picture. The figure keeps it at first, so that nothing moves when the engine takes over.
+   * @type {{ width: number, height: number } | undefined}
+   */
+  #posterSize;
+  #root = make("div", { id: "player", class: "waiting", "data-state": "paused", tabindex: -1, lang: "en" });
   #parts = /** @type {ViewParts} */ ({});
   /** @type {Record<string, unknown>} */
   #shown = {};
-  #resizes = new ResizeObserver(() => this.#measure());
+  #resizes = new ResizeObserver(() => this.#onResize());
+  #stageSize = "";
   #announcedAt = -Infinity;
   #writes = 0;
+  /** @type {Poster | undefined} */
+  #poster;
   #host;
   #player;
   /**
-   * Set by `show`. The view is hidden until then.
+   * Set by `show`.
    * @type {Scene}
    */
   #scene = /** @type {never} */ (undefined);
@@ -96,22 +119,52 @@ export class View {
    * @param {Host} host
    * @param {HTMLElement} frame
    * @param {Player} player
+   * @param {Control} [control]
+   * @param {Poster} [poster]
    */
-  constructor(host, frame, player) {
+  constructor(host, frame, player, control, poster) {
     this.#host = host;
     this.#player = player;
-    viewSheet ??= sheetOf(stylesheet() + VIEW_CSS + CONTROL_CSS);
-    host.shadowRoot.adoptedStyleSheets = [...new Set([...host.shadowRoot.adoptedStyleSheets, viewSheet])];
+    viewSheet ??= sheetOf(VIEW_CSS + CONTROL_CSS);
+    this.#adopt(viewSheet);
     this.#root.innerHTML = MARKUP;
-    this.#root.style.visibility = "hidden";
     for (const part of this.#root.querySelectorAll("[id]")) {
       /** @type {ViewParts & Record<string, Element>} */ (this.#parts)[part.id] = part;
     }
-    if (player.control) this.#addControl(player.control);
+    if (control) this.#addControl(control);
+    if (poster) this.#coverPoster(poster);
+    else this.#root.style.visibility = "hidden";
     frame.append(this.#root);
     this.#listen();
-    this.#measure();
+    this.#onResize();
     this.#resizes.observe(this.#parts.stage);
+  }
+
+  /** @param {Poster} poster */
+  #coverPoster(poster) {
+    const { offer, toggle, clock } = this.#parts;
+    this.#poster = poster;
+    offer.textContent = poster.isOpening ? STRINGS.fromStart : "";
+    toggle.title = toggle.ariaLabel = STRINGS.play;
+    clock.textContent = STRINGS.loading;
+    this.#showLink("");
+    poster.element.onclick = ({ target }) => {
+      const id = /** @type {Element} */ (target).closest("[data-node]")?.getAttribute("data-node");
+      if (id && !this.#control) this.#act(["toggleNode", id], ["play"]);
+    };
+  }
+
+  /** @param {CSSStyleSheet} sheet */
+  #adopt(sheet) {
+    const root = this.#host.shadowRoot;
+    root.adoptedStyleSheets = [...new Set([...root.adoptedStyleSheets, sheet])];
+  }
+
+  /** Draws the following frames at the size of the stage, instead of the poster's. */
+  fitPicture() {
+    if (!this.#posterSize) return;
+    this.#posterSize = undefined;
+    this.#measure();
   }
 
   get theme() {
@@ -121,11 +174,17 @@ export class View {
   remove() {
     this.#resizes.disconnect();
     this.#root.remove();
+    if (this.#poster) this.#poster.element.onclick = null;
   }
 
   /** @param {Scene} scene */
   show(scene) {
-    if (!this.#scene) this.#root.style.visibility = "";
+    if (!this.#scene) {
+      pictureSheet ??= sheetOf(stylesheet());
+      this.#adopt(pictureSheet);
+      this.#root.classList.remove("waiting");
+      this.#root.style.visibility = "";
+    }
     this.#scene = scene;
     const { title, picture, toggle, slider, clock, track } = this.#parts;
     const { state, time } = this.#player;
@@ -138,7 +197,7 @@ export class View {
     this.#update("page", this.#host.page, () => this.#showLink(""));
     this.#update("state", state, () => (this.#root.dataset.state = state));
     this.#update("toggle", this.#toggleLabel(), (label) => (toggle.title = toggle.ariaLabel = label));
-    this.#control?.show();
+    if (scene.info.control) this.#control?.show(scene.info.control.selected);
     slider.value = this.#fraction(time) * SLIDER_STEPS;
     track.style.setProperty("--done", `${this.#fraction(time) * 100}%`);
     clock.textContent = slider.ariaValueText = `${(time / 1000).toFixed(3)} s`;
@@ -177,11 +236,22 @@ export class View {
     return (time - start) / (end - start || 1);
   }
 
+  #onResize() {
+    const { clientWidth, clientHeight } = this.#parts.stage;
+    const stageSize = `${clientWidth} ${clientHeight}`;
+    if (stageSize === this.#stageSize) return;
+    this.#stageSize = stageSize;
+    this.#posterSize = this.#poster && !this.#scene ? pictureSize(this.#poster) : undefined;
+    this.#measure();
+  }
+
   #measure() {
     const { clientWidth, clientHeight } = this.#parts.stage;
-    this.size = { width: Math.min(Math.max(clientWidth, 280), 4000), height: Math.max(clientHeight, 120) };
-    // The engine has a minimum render size. A smaller stage scales the picture down.
-    const scale = Math.min(clientWidth / this.size.width, clientHeight / this.size.height);
+    const fitted = { width: Math.min(Math.max(clientWidth, 280), 4000), height: Math.max(clientHeight, 120) };
+    this.size = this.#posterSize ?? fitted;
+    // A smaller stage scales the picture down, and the buttons over its nodes must follow.
+    const scale = Math.min(clientWidth / this.size.width, clientHeight / this.size.height, 1);
+    Object.assign(this.#parts.nodes.style, { width: `${this.size.width}px`, height: `${this.size.height}px` });
     this.#parts.stage.style.setProperty("--scale", /** @type {string} */ (/** @type {unknown} */ (scale)));
     this.#player.refresh();
   }
@@ -193,16 +263,16 @@ export class View {
     caption.classList.toggle("stressed", scene.stressed);
     caption.classList.toggle("final", Boolean(scene.outcome));
     caption.classList.toggle("violated", Boolean(scene.outcome?.violated));
-    this.#update("caption", scene.text + scene.offer + this.size.width, () => {
+    this.#update("caption", JSON.stringify(scene.text) + scene.offer + this.#stageSize, () => {
       if (focused === offer && !scene.offer) toggle.focus({ preventScroll: true });
       offer.textContent = scene.offer;
-      text.replaceChildren(make("span", {}, scene.text));
+      text.replaceChildren(make("span", {}, ...scene.text.map(renderSpan)));
       text.tabIndex = text.scrollHeight > text.clientHeight ? 0 : -1;
     });
     // Only the focused figure makes screen reader announcements.
     const due = this.#player.state === "paused" || performance.now() - this.#announcedAt > ANNOUNCE_MS;
-    if (focused && due && announcer.textContent !== scene.text) {
-      announcer.textContent = scene.text;
+    if (focused && due && announcer.textContent !== text.textContent) {
+      announcer.textContent = text.textContent;
       this.#announcedAt = performance.now();
     }
   }
@@ -210,13 +280,13 @@ export class View {
   #showNodes() {
     const { nodes } = this.#parts;
     while (nodes.children.length > this.#scene.nodes.length) /** @type {ChildNode} */ (nodes.lastChild).remove();
-    this.#scene.nodes.forEach(({ id, x, y, r, up, label }, index) => {
+    this.#scene.nodes.forEach(({ id, name, x, y, r, up, label }, index) => {
       const button =
         /** @type {HTMLButtonElement | undefined} */ (nodes.children[index]) ?? nodes.appendChild(make("button"));
       const verb = up ? STRINGS.crash : STRINGS.restart;
-      button.dataset.tip = `${verb} ${id}`;
+      button.dataset.tip = `${verb} ${name}`;
       button.ariaLabel = `${verb} ${label}`;
-      button.onclick = () => this.#act([up ? "crash" : "restart", id], ["play"]);
+      button.onclick = () => this.#act(["toggleNode", id], ["play"]);
       Object.assign(button.style, { width: `${2 * r}px`, height: `${2 * r}px`, translate: `${x - r}px ${y - r}px` });
     });
   }
@@ -248,29 +318,28 @@ export class View {
    * @param {PlayerCall[]} calls
    */
   async #act(...calls) {
+    if (!this.#scene) this.#parts.offer.textContent = STRINGS.loading;
     try {
       for (const call of calls) {
         await /** @type {(...call: PlayerCall) => Promise<unknown>} */ (this.#player.call)(...call);
       }
     } catch (error) {
-      this.#player.showMessage(/** @type {Error} */ (error).message);
+      this.#player.showMessage([{ text: /** @type {Error} */ (error).message }]);
       this.#player.refresh();
     }
   }
 
   #listen() {
     const { toggle, offer, reset, write, partition, heal, slider, open } = this.#parts;
-    toggle.onclick = offer.onclick = () => this.#act(["toggle"]);
+    // An impatient second click while the engine loads must not pause the figure again.
+    toggle.onclick = offer.onclick = () => this.#act([this.#scene ? "toggle" : "play"]);
     this.#parts.previous.onclick = () => this.#act(["jump", -1]);
     this.#parts.next.onclick = () => this.#act(["jump", 1]);
     reset.onclick = () => this.#act(["reset"]);
     write.onclick = () => this.#act(["propose", "x", ++this.#writes], ["play"]);
     partition.onclick = () => this.#act(["partition", ["leader"], ["rest"]], ["play"]);
     heal.onclick = () => this.#act(["heal"], ["play"]);
-    slider.oninput = () => {
-      const { start, end } = this.#scene.info;
-      this.#act(["seek", start + ((end - start) * Number(slider.value)) / SLIDER_STEPS], ["pause"]);
-    };
+    slider.oninput = () => this.#act(["scrub", Number(slider.value) / SLIDER_STEPS]);
     // A slide deck would interpret dragging a slider as a swipe.
     for (const type of ["pointerdown", "pointermove", "touchstart", "touchmove"]) {
       (this.#control?.element ?? slider).addEventListener(type, (event) => event.stopPropagation(), { passive: true });

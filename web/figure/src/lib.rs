@@ -14,11 +14,14 @@
 //! ```
 
 pub mod challenges;
+mod control;
 pub mod draw;
+pub mod first_screen;
 pub mod glossary;
 pub mod lessons;
 mod named;
 pub mod narration;
+mod outcome;
 mod player;
 mod recording;
 pub mod scenarios;
@@ -33,11 +36,13 @@ pub mod translate;
 #[cfg(test)]
 mod value_tests;
 
+pub use control::{Control, ControlKind};
 pub use draw::{FrameOptions, Panel, Theme, stylesheet};
 pub use named::{names, pages, resolve_alias, source_of};
+pub use outcome::Outcome;
 pub use player::Figure;
 pub use recording::{Event, EventKind, MAX_RECORDS};
-pub use script::{Overrides, Script, read_time};
+pub use script::{Overrides, Script, is_blank, read_time};
 pub use summary::cluster_json;
 
 /// Why a figure cannot do what it was asked, in one line.

@@ -18,6 +18,7 @@ use crate::Error;
 use crate::draw::traffic::LabelHistory;
 use crate::draw::{FRAME_MS, Film, FrameData, FrameOptions, Panel, RingInputs};
 use crate::narration::{self, READING_MS};
+use crate::outcome::{FinishedRun, Outcome};
 use crate::recording::{Event, EventKind, Recording};
 use crate::scene::lanes;
 use crate::scene::layout::TRANSITION_MS;
@@ -227,6 +228,17 @@ impl Figure {
         let position = timeline.position_at(at);
         let conditions = narration::conditions(&self.script.scenario);
         narration::figure_text(narrator.caption(position, timeline.view_at(position), read_until, conditions))
+    }
+
+    /// Describes how the run ends, if the script asks for that. Call `prepare` for the script's end first.
+    pub fn outcome(&mut self) -> Option<Outcome> {
+        let Script { facts, start, end, .. } = &self.script;
+        if facts.is_empty() {
+            return None;
+        }
+        let Recording { timeline, events, terms, .. } = &mut self.recording;
+        let view = timeline.view_at(timeline.position_at(*end));
+        Some(FinishedRun { start: *start, end: *end, view, events, new_terms: &terms.new }.describe(facts))
     }
 
     /// The times simulated so far around which playback keeps its normal speed.

@@ -1,12 +1,13 @@
 //! Runs a simulation incrementally and stores its records and events. It also feeds the narrator.
 
-use quorumscope_core::record::Body;
+use quorumscope_core::record::{Body, Record, Role};
 use quorumscope_core::types::{LogIndex, NodeId, Term, Time};
 use quorumscope_lab::presentation::narrate::{self, Importance};
 use quorumscope_lab::presentation::narration::Narrator;
 use quorumscope_lab::presentation::timeline::{Mark, MarkKind, Timeline};
 use quorumscope_lab::scenario::{Run, RunError, Scenario, ScenarioError};
 use quorumscope_lab::sim::RecordingLevel;
+use quorumscope_lab::view::View;
 
 /// The number of records after which a figure stops simulating.
 pub const MAX_RECORDS: u64 = 100_000;
@@ -43,6 +44,53 @@ pub enum EventKind {
     Change,
 }
 
+/// A term, ballot or view that an honest node entered during the run.
+pub(crate) struct NewTerm {
+    /// The epoch and the term.
+    id: (u64, Term),
+    pub began: Time,
+    /// The time at which a node first led it.
+    pub led_from: Option<Time>,
+}
+
+/// The terms of a run so far.
+#[derive(Default)]
+pub(crate) struct Terms {
+    /// The terms in which the nodes started.
+    initial: Vec<(u64, Term)>,
+    pub new: Vec<NewTerm>,
+    /// The time and the node of the latest record, if it changed that node's status.
+    status_change: Option<(Time, NodeId)>,
+}
+
+impl Terms {
+    /// Takes each record with the view before it.
+    fn observe(&mut self, record: &Record, view: &View) {
+        self.apply_status_change(view);
+        if let (Body::Status(_), Some(node)) = (&record.body, record.node) {
+            self.status_change = Some((record.at, node));
+        }
+    }
+
+    /// Takes the view after the latest record.
+    fn apply_status_change(&mut self, view: &View) {
+        let Some((at, node_id)) = self.status_change.take() else { return };
+        let Some(node) = view.nodes.get(&node_id) else { return };
+        let id = (node.epoch(), node.status.term);
+        if node.is_byzantine || self.initial.contains(&id) {
+            return;
+        }
+        let led_from = if view.is_leader(node) { Some(at) } else { None };
+        if let Some(term) = self.new.iter_mut().rfind(|term| term.id == id) {
+            term.led_from = term.led_from.or(led_from);
+        } else if at == Time(0) && node.status.role != Role::Candidate {
+            self.initial.push(id);
+        } else {
+            self.new.push(NewTerm { id, began: at, led_from });
+        }
+    }
+}
+
 /// A run and its records so far.
 pub(crate) struct Recording {
     run: Run,
@@ -55,6 +103,7 @@ pub(crate) struct Recording {
     /// The figure's own messages about skipped steps and the record limit, oldest first.
     pub notices: Vec<(Time, String)>,
     pub events: Vec<Event>,
+    pub terms: Terms,
     pub skipped: Vec<RunError>,
 }
 
@@ -72,6 +121,7 @@ impl Recording {
             notable_times: Vec::new(),
             notices: Vec::new(),
             events: Vec::new(),
+            terms: Terms::default(),
             skipped: Vec::new(),
         })
     }
@@ -117,8 +167,11 @@ impl Recording {
         let old_record_count = self.timeline.len();
         let old_mark_count = self.timeline.marks().len();
         let records = self.run.take_records();
-        self.timeline
-            .push_observed(records, &mut |position, record, view| self.narrator.observe(position, record, view));
+        self.timeline.push_observed(records, &mut |position, record, view| {
+            self.narrator.observe(position, record, view);
+            self.terms.observe(record, view);
+        });
+        self.terms.apply_status_change(self.timeline.end_view());
         for position in old_record_count..self.timeline.len() {
             if let Some((at, line)) = self.event_line(position)
                 && line.importance == Importance::Headline

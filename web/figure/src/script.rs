@@ -2,15 +2,17 @@
 //!
 //! The source consists of a scenario (TOML or a built-in name), options that override it, and captions. A caption is a
 //! comment line such as `#: 600ms The network splits.`, so the text remains a valid scenario. A line such as
-//! `#: show roles values` selects the details of the cluster panel.
+//! `#: show roles values` selects the details of the cluster panel. `control` and `outcome` parse the other `#:` lines.
 
 use quorumscope_core::types::Time;
-use quorumscope_lab::scenario::{self, MAX_DOCUMENT_BYTES, Scenario, ScenarioError, parse_duration};
+use quorumscope_lab::scenario::{self, Expect, MAX_DOCUMENT_BYTES, Scenario, ScenarioError, parse_duration};
 use toml::de::DeTable;
 
+use crate::control::{Control, line_error};
 use crate::draw::cluster::Details;
+use crate::outcome::{self, DEFAULT_FACTS, Fact};
 use crate::speed::{Speed, latency};
-use crate::{Error, named};
+use crate::{Error, first_screen, named};
 
 /// The minimum length of the underlying run. It leaves time to continue interactively, in the figure or the web app.
 const MIN_RUN_LENGTH: Time = Time(600_000_000);
@@ -43,6 +45,8 @@ pub struct Overrides {
     pub start: Option<Time>,
     /// The end of playback.
     pub end: Option<Time>,
+    /// The value of the scenario's slider or switch. Defaults to its initial value.
+    pub selected: Option<String>,
 }
 
 /// A scenario together with its presentation settings.
@@ -58,6 +62,29 @@ pub struct Script {
     pub end: Time,
     /// The optional elements to show in the cluster panel.
     pub details: Details,
+    /// The slider or switch, at the value of this script.
+    pub control: Option<Control>,
+    /// The facts to report at the end. Empty if the figure reports no outcome.
+    pub(crate) facts: Vec<Fact>,
+    /// The expectations and the end of the scenario as it is written.
+    written: (Vec<Expect>, Time),
+}
+
+/// Returns each `#: KEYWORD REST` line as its number (from 1), its keyword and its rest.
+pub(crate) fn directives(source: &str) -> impl Iterator<Item = (u32, &str, &str)> {
+    (1..).zip(source.lines()).filter_map(|(number, line)| {
+        let directive = line.trim().strip_prefix("#:")?.trim_start();
+        let (keyword, rest) = directive.split_once(' ').unwrap_or((directive, ""));
+        Some((number, keyword, rest.trim_start()))
+    })
+}
+
+/// Whether `source` has nothing but the first line of a code block, `#: quorum-scope`.
+#[must_use]
+pub fn is_blank(source: &str) -> bool {
+    let source = source.trim();
+    let is_header = directives(source).any(|(_, keyword, _)| keyword == "quorum-scope");
+    source.is_empty() || (is_header && !source.contains('\n'))
 }
 
 /// Parses a time such as `1.5s` or `600ms`.
@@ -74,6 +101,62 @@ impl Script {
     /// # Errors
     /// Fails if the name is unknown, the scenario is invalid, or the options conflict with it.
     pub fn read(source: &str, options: &Overrides) -> Result<Self, Error> {
+        let Some(mut control) = Control::parse(source)? else {
+            if options.selected.is_some() {
+                let message =
+                    "this figure has no control; declare one in its scenario, such as #: slider Nodes: 3 | [5] | 7";
+                return Err(Error::Option(message.into()));
+            }
+            return Self::read_without_control(source, options);
+        };
+        if let Some(value) = &options.selected {
+            control.select(value).map_err(Error::Option)?;
+        }
+
+        // An error names the value, since others may be valid.
+        let mut script = Self::read_without_control(control.scenario(), options).map_err(|error| match error {
+            Error::Scenario(error) => {
+                let message = format!("{} = {}: {}", control.label, control.selected(), error.message);
+                Error::Scenario(ScenarioError { message, ..error })
+            }
+            Error::Option(_) | Error::Command(_) => error,
+        })?;
+        if script.facts.is_empty() {
+            script.facts = DEFAULT_FACTS.into();
+        }
+        script.control = Some(control);
+        Ok(script)
+    }
+
+    /// Like [`read`](Self::read), for the source of a `<quorum-scope>` element. A [blank](is_blank) one stands for the
+    /// first screen's scenario.
+    ///
+    /// # Errors
+    /// As for [`read`](Self::read).
+    pub fn read_embedded(source: &str, options: &Overrides) -> Result<Self, Error> {
+        if !is_blank(source) {
+            return Self::read(source, options);
+        }
+        let protocol = scenario::protocol(options.protocol.as_deref().unwrap_or("raft"));
+        Self::read(first_screen::scenario(protocol.map_err(|error| Error::Option(error.message))?), options)
+    }
+
+    /// A script that shows `scenario` only at time `at`.
+    #[must_use]
+    pub fn still(scenario: Scenario, details: Details, at: Time) -> Self {
+        let details = Details { disks: false, controls: false, tools: false, ..details };
+        let written = (Vec::new(), scenario.until);
+        Self { scenario, details, captions: Vec::new(), start: at, end: at, control: None, facts: Vec::new(), written }
+    }
+
+    /// The scenario with its own end and its expectations.
+    #[must_use]
+    pub fn as_written(&self) -> Scenario {
+        let (expect, until) = self.written.clone();
+        Scenario { expect, until, ..self.scenario.clone() }
+    }
+
+    fn read_without_control(source: &str, options: &Overrides) -> Result<Self, Error> {
         let trimmed_source = source.trim();
         let is_name = !trimmed_source.is_empty() && !trimmed_source.contains(['=', '#', '[', '\n']);
         let named_run = if is_name { Some(named::find(trimmed_source)?) } else { None };
@@ -84,12 +167,12 @@ impl Script {
 
         let (mut scenario, has_until) = parse_with_overrides(&text, options)?;
         let until = scenario.until;
-        scenario.expect.clear();
+        let written = (core::mem::take(&mut scenario.expect), until);
         scenario.until = until.max(MIN_RUN_LENGTH);
 
         let chosen_details = read_details(&text)?.or(named_run.and_then(named::NamedRun::details)).unwrap_or_default();
-        let details = Details { disks: false, controls: false, tools: false, ..chosen_details };
-        let mut script = Self { scenario, details, captions: Vec::new(), start: Time(0), end: Time(0) };
+        let facts = outcome::read_facts(&text)?;
+        let mut script = Self { facts, written, ..Self::still(scenario, chosen_details, Time(0)) };
         // Built-in captions are only accurate for the original protocol, node count and seed.
         let is_overridden = options.protocol.is_some() || options.nodes.is_some() || options.seed.is_some();
         if named_run.is_none() || !is_overridden {
@@ -153,24 +236,24 @@ impl Script {
         self.captions.last().map_or(settled, |(at, _)| settled.max(*at)).min(self.scenario.until)
     }
 
-    pub(crate) fn add_caption(&mut self, at: Time, text: &str) {
+    /// Adds a caption, after any others at that time.
+    pub fn add_caption(&mut self, at: Time, text: &str) {
         let position = self.captions.partition_point(|(other_time, _)| *other_time <= at);
         self.captions.insert(position, (at, text.into()));
     }
 
     fn read_captions(&mut self, text: &str) -> Result<(), ScenarioError> {
-        for (number, line) in (1..).zip(text.lines()) {
-            let Some(line) = line.trim().strip_prefix("#:").map(str::trim) else { continue };
+        for (number, at, caption) in directives(text) {
             // Other tools use this prefix too, as in `#:schema`.
-            if !line.starts_with(|character: char| character.is_ascii_digit()) {
+            if !at.starts_with(|character: char| character.is_ascii_digit()) {
                 continue;
             }
-            let error_at_line = |message: String| ScenarioError { line: Some(number), ..message.into() };
-            let format_error =
-                || error_at_line("a caption needs a time and text, such as #: 600ms The network splits.".into());
-            let (at, caption) = line.split_once(' ').ok_or_else(format_error)?;
-            let since_start = parse_duration(at).map_err(error_at_line)?;
-            self.add_caption(Time(since_start.0), caption.trim());
+            if caption.is_empty() {
+                let message = "a caption needs a time and text, such as #: 600ms The network splits.";
+                return Err(line_error(number, message.into()));
+            }
+            let since_start = parse_duration(at).map_err(|message| line_error(number, message))?;
+            self.add_caption(Time(since_start.0), caption);
         }
         Ok(())
     }
@@ -178,17 +261,14 @@ impl Script {
 
 /// Parses the first `#: show` line, if there is one. It takes the same names of details as a lesson page.
 fn read_details(text: &str) -> Result<Option<Details>, ScenarioError> {
-    for (number, line) in (1..).zip(text.lines()) {
-        let Some(names) = line.trim().strip_prefix("#: show ") else { continue };
-        let names: Vec<&str> = names.split(' ').filter(|name| !name.is_empty()).collect();
-        let details_with_only = |name: &str| Details::for_lesson(|detail| detail == name);
-        if let Some(name) = names.iter().find(|name| details_with_only(name) == details_with_only("")) {
-            let message = format!("no detail is named \"{name}\"; write a list such as #: show roles clients values");
-            return Err(ScenarioError { line: Some(number), ..message.into() });
-        }
-        return Ok(Some(Details::for_lesson(|detail| names.contains(&detail))));
+    let Some((number, _, names)) = directives(text).find(|(_, keyword, _)| *keyword == "show") else { return Ok(None) };
+    let names: Vec<&str> = names.split(' ').filter(|name| !name.is_empty()).collect();
+    let details_with_only = |name: &str| Details::for_lesson(|detail| detail == name);
+    if let Some(name) = names.iter().find(|name| details_with_only(name) == details_with_only("")) {
+        let message = format!("no detail is named \"{name}\"; write a list such as #: show roles clients values");
+        return Err(line_error(number, message));
     }
-    Ok(None)
+    Ok(Some(Details::for_lesson(|detail| names.contains(&detail))))
 }
 
 /// Parses a scenario with `options` overriding its keys, and also returns whether it sets `until`. The overrides are

@@ -31,7 +31,8 @@ use crate::sweep;
 const MAX_LABELS: usize = 8;
 
 /// PBFT with four replicas, whose primary crashes after 14 writes. The next view votes on all of them again.
-const LATE_VIEW_CHANGE: &str = concat!(include_str!("../model/home/pbft.toml"), "[[step]]\nat = '1s'\ncrash = 'n1'");
+const LATE_VIEW_CHANGE: &str =
+    concat!(include_str!("../../figure/first-screen/pbft.toml"), "[[step]]\nat = '1s'\ncrash = 'n1'");
 
 /// One of the page's cluster pictures, during playback.
 struct Screen {

@@ -23,9 +23,9 @@ const PAGE: [&str; 18] = [
     "scenarios",
     "wasm/package/element",
     "web",
+    "xtask/assets",
     "xtask/highlight.mjs",
     "xtask/package-lock.json",
-    "xtask/split",
     "xtask/src",
     "tests/samples",
 ];

@@ -1,8 +1,8 @@
 // `node build.mjs PAGE OUT` writes OUT/quorum-scope.app, the app that `<quorum-scope>` runs in a frame. PAGE is a
 // directory with the built laboratory. Called by `cargo xtask page` and `cargo xtask package`.
 
-import { cpSync, readFileSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
+import { cpSync, readFileSync, readdirSync, statSync, writeFileSync } from "node:fs";
+import { join, sep } from "node:path";
 
 /** A frame has no live view, trace files or scenario editor. */
 const UNUSED = /(presenter\.\w+|quorumscope_traces[\w.]+|codemirror\.js|editor\.js|theme\.js)$/;
@@ -20,3 +20,7 @@ writeFileSync(
   join(app, "frame.css"),
   [...sheets, own("frame.css")].map((path) => readFileSync(path, "utf8")).join("\n"),
 );
+
+// `quorumscope embed` reads this list, because it cannot list the files inside its executable.
+const files = readdirSync(app, { recursive: true }).filter((name) => statSync(join(app, name)).isFile());
+writeFileSync(join(app, "files.txt"), files.sort().join("\n").replaceAll(sep, "/"));

@@ -8,6 +8,7 @@ mod leave_behind;
 
 use quorumscope_core::record::{Command, Endpoint};
 use quorumscope_core::types::NodeId;
+use quorumscope_figure::first_screen;
 use quorumscope_lab::presentation::view_model;
 use quorumscope_lab::protocols::ProtocolName;
 use quorumscope_lab::scenario::{Scenario, Step, StepCommand};
@@ -28,10 +29,10 @@ use leave_behind::LeaveBehind;
 
 /// The protocols on offer, with their scenarios.
 pub const PROTOCOLS: [(ProtocolName, &str); 4] = [
-    (ProtocolName::Raft, include_str!("raft.toml")),
-    (ProtocolName::Paxos, include_str!("paxos.toml")),
-    (ProtocolName::Pbft, include_str!("pbft.toml")),
-    (ProtocolName::HotStuff, include_str!("hotstuff.toml")),
+    (ProtocolName::Raft, first_screen::scenario(ProtocolName::Raft)),
+    (ProtocolName::Paxos, first_screen::scenario(ProtocolName::Paxos)),
+    (ProtocolName::Pbft, first_screen::scenario(ProtocolName::Pbft)),
+    (ProtocolName::HotStuff, first_screen::scenario(ProtocolName::HotStuff)),
 ];
 
 /// The age at which the run is replaced. A healthy cluster takes about half an hour on screen to reach it.

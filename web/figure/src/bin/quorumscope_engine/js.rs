@@ -5,13 +5,11 @@
 //! `unknownScenario` is true if no built-in scenario has the requested name.
 
 use js_sys::{Array, Object, Reflect};
-use quorumscope_core::types::{ClientId, NodeId, Time};
+use quorumscope_core::types::{NodeId, Time};
 use quorumscope_figure::scene::{motion::Pace, ring};
-use quorumscope_figure::{Error, Event, EventKind, FrameOptions, Overrides, Panel, Script, Theme, read_time};
-use quorumscope_lab::presentation::state::replay_node_state;
+use quorumscope_figure::{Control, Error, Event, EventKind, FrameOptions, Overrides, Panel, Script, Theme, read_time};
 use quorumscope_lab::presentation::view_model::RingStyle;
 use quorumscope_lab::scenario::ScenarioErrorKind;
-use quorumscope_lab::view::OperationView;
 use wasm_bindgen::prelude::*;
 
 /// A simulation run that can be rendered at any point in time.
@@ -22,26 +20,27 @@ pub struct Figure {
 
 #[wasm_bindgen]
 impl Figure {
-    /// Creates a figure from TOML or a scenario name. `options` is `{protocol, nodes, seed, start, end}`, all optional
-    /// strings.
+    /// Creates a figure from TOML or a scenario name. `options` is `{protocol, nodes, seed, start, end, selected}`,
+    /// all optional strings.
     #[wasm_bindgen(constructor)]
     pub fn new(source: &str, options: &JsValue) -> Result<Figure, ThrownError> {
-        let script = Script::read(source, &read_options(options)?)?;
+        let script = Script::read_embedded(source, &read_options(options)?)?;
         Ok(Self { inner: quorumscope_figure::Figure::new(script)? })
     }
 
-    /// Returns the figure's metadata: `{name, about, protocol, nodes, start, end, poster}`.
+    /// Returns the figure's metadata: `{name, about, protocol, nodes, start, end, poster, control?}`.
     pub fn info(&self) -> JsValue {
         let script @ Script { scenario, .. } = self.inner.script();
         let nodes: Array = scenario.nodes.iter().map(|node| JsValue::from(node.to_string())).collect();
         js_object(&[
             ("name", scenario.name.as_str().into()),
-            ("about", quorumscope_figure::glossary::plain(&scenario.about).into()),
+            ("about", scenario.about.as_str().into()),
             ("protocol", scenario.protocol.name().into()),
             ("nodes", nodes.into()),
             ("start", to_millis(script.start).into()),
             ("end", to_millis(script.end).into()),
             ("poster", to_millis(script.poster_time()).into()),
+            ("control", script.control.as_ref().map(control_object).into()),
         ])
     }
 
@@ -121,30 +120,12 @@ impl Figure {
         self.inner.events().iter().filter(is_in_range).map(event_object).collect()
     }
 
-    /// Returns the state at `at`: `{violation?, values, requests}`. `violation` names the first violated property.
-    /// `values` lists the state machines of the honest nodes as `[{node, key, value}]`. `requests` lists the clients'
-    /// operations as `[{client, operation, sent, completed?, verdict?, result?}]`.
-    pub fn state(&mut self, at: f64) -> JsValue {
-        let view = self.inner.view(time_from_millis(at));
-        let values = Array::new();
-        let requests = Array::new();
-        for (id, _) in view.nodes.iter().filter(|(_, node)| !node.is_byzantine) {
-            let Some((_, rows)) = replay_node_state(view, *id, |_| None) else { continue };
-            for (key, value) in rows {
-                values.push(&js_object(&[
-                    ("node", id.to_string().into()),
-                    ("key", key.into()),
-                    ("value", value.into()),
-                ]));
-            }
+    /// Returns `{text, violated}`, or `undefined` if the figure reports no outcome. Call `prepare` for the end first.
+    pub fn outcome(&mut self) -> JsValue {
+        match self.inner.outcome() {
+            Some(outcome) => js_object(&[("text", outcome.text.into()), ("violated", outcome.is_violated.into())]),
+            None => JsValue::UNDEFINED,
         }
-        for (id, client) in &view.clients {
-            for operation in &client.operations {
-                requests.push(&request_object(*id, operation));
-            }
-        }
-        let violation = view.violations.first().map(|violation| violation.property.as_str());
-        js_object(&[("violation", violation.into()), ("values", values.into()), ("requests", requests.into())])
     }
 
     /// Returns the leader and the state of each node at `at`, as JSON.
@@ -231,16 +212,13 @@ fn event_object(event: &Event) -> JsValue {
     ])
 }
 
-fn request_object(client: ClientId, operation: &OperationView) -> JsValue {
-    let completion = operation.completion.as_ref();
+fn control_object(control: &Control) -> JsValue {
+    let values: Array = control.values.iter().map(JsValue::from).collect();
     js_object(&[
-        ("client", client.to_string().into()),
-        ("operation", operation.operation.to_string().into()),
-        ("isRead", operation.operation.is_read().into()),
-        ("sent", to_millis(operation.invoked_at).into()),
-        ("completed", completion.map(|(at, ..)| to_millis(*at)).into()),
-        ("verdict", completion.map(|(_, verdict, _)| <&str>::from(*verdict)).into()),
-        ("result", completion.map(|(.., result)| result.to_string()).into()),
+        ("kind", control.kind.name().into()),
+        ("label", control.label.as_str().into()),
+        ("values", values.into()),
+        ("selected", control.selected().into()),
     ])
 }
 
@@ -261,6 +239,7 @@ fn read_options(options: &JsValue) -> Result<Overrides, Error> {
         seed: number_option("seed")?,
         start: time_option("start")?,
         end: time_option("end")?,
+        selected: text_option("selected")?,
     })
 }
 

@@ -1,0 +1,186 @@
+//! Writes the markup of posters: the first frame of a figure, with its title and its caption.
+//!
+//! A poster is drawn for a wide page and for a phone, and `poster.css` shows one of the two. The element draws its
+//! first frame at the same size, so nothing moves when the engine takes over. The markup has only inline elements,
+//! because Markdown puts an element into a paragraph, and no inline styles, which a site's policy may forbid.
+
+use quorumscope_core::types::Time;
+use quorumscope_figure::{Figure, FrameOptions, Panel, Script, Theme, stylesheet};
+use serde_json::json;
+
+use super::html::escape;
+use super::options::Options;
+
+/// The widths of the two pictures, in CSS pixels.
+const WIDE: f64 = 720.0;
+const NARROW: f64 = 356.0;
+
+/// The height that a figure has beside its panels, and the height of a frame of the app, as in `options.js`.
+const CONTROLS_HEIGHT: f64 = 160.0;
+const APP_HEIGHT: f64 = 560.0;
+
+/// The height of the element's top and bottom borders.
+const BORDERS: f64 = 2.0;
+
+/// The height of all rows but the picture's, as in `view.css` and `control.css`.
+struct Rows {
+    wide: f64,
+    narrow: f64,
+}
+
+const PLAIN_ROWS: Rows = Rows { wide: 158.0, narrow: 174.0 };
+const CONTROLLED_ROWS: Rows = Rows { wide: 160.0, narrow: 188.0 };
+/// The text of an exercise takes the height that it needs, and the picture shrinks to fit.
+const APP_ROWS: Rows = Rows { wide: 218.0, narrow: 218.0 };
+
+/// The first page of a lesson, or a challenge.
+pub struct Exercise<'a> {
+    pub script: Script,
+    /// Panel names, separated by spaces.
+    pub panels: &'a str,
+    pub name: &'a str,
+    pub text: &'a str,
+    pub question: &'a str,
+    pub choices: Vec<&'a str>,
+}
+
+struct Poster {
+    class: &'static str,
+    /// Further attributes, each after a space. `wasm/package/element/poster.js` reads them.
+    data: String,
+    /// The height of the element, in CSS pixels.
+    height: f64,
+    title: String,
+    /// The markup of the pictures, the caption and the bottom row.
+    pictures: String,
+    caption: String,
+    footer: String,
+}
+
+/// The contents of `quorum-scope.css`.
+pub fn css() -> String {
+    format!("{}{}\n", include_str!("poster.css"), stylesheet())
+}
+
+/// Draws the frame on which the element opens `figure`. `mount` in `player.js` chooses the same moment and caption.
+pub fn of_figure(figure: &mut Figure, options: &Options) -> Result<String, String> {
+    let control = figure.script().control.clone();
+    let is_opening = options.get("autoplay").is_none() && (options.get("start").is_none() || control.is_some());
+    let at = if is_opening { preview_time(figure) } else { figure.script().start };
+
+    let panels = options.wide_panels()?;
+    let narrow_panels = options.panels("narrow-panels")?.unwrap_or_else(|| panels.clone());
+    let panel_height = FrameOptions { panels: panels.clone(), ..FrameOptions::default() }.size().height;
+    let height = options.height()?.unwrap_or((panel_height + CONTROLS_HEIGHT).max(300.0));
+    let rows = if control.is_some() { CONTROLLED_ROWS } else { PLAIN_ROWS };
+    let mut poster = Poster {
+        class: "qs-figure",
+        data: if is_opening { " data-opening".into() } else { String::new() },
+        height,
+        title: options.get("label").unwrap_or(&figure.script().scenario.name).into(),
+        pictures: draw(figure, at, [panels, narrow_panels], height, &rows),
+        caption: caption(figure, at, is_opening),
+        footer: String::new(),
+    };
+    if let Some(control) = control {
+        let selected = control.selected();
+        let description = json!({ "kind": control.kind.name(), "label": control.label, "values": control.values, "selected": selected });
+        poster.class = "qs-controlled";
+        poster.data += &format!(" data-control=\"{}\"", escape(&description.to_string()));
+        poster.footer = escape(&format!("{}: {selected}", control.label));
+    }
+    Ok(poster.markup())
+}
+
+pub fn of_debugger(figure: &mut Figure, options: &Options) -> Result<String, String> {
+    let at = if options.get("start").is_some() { figure.script().start } else { preview_time(figure) };
+    let name = figure.script().scenario.name.clone();
+    while !figure.prepare(at) {}
+    let caption = caption(figure, at, true);
+    of_app(figure, at, vec![Panel::Cluster], &name, caption, options)
+}
+
+pub fn of_exercise(exercise: Exercise<'_>, options: &Options) -> Result<String, String> {
+    let mut caption = format!("<span>{}</span><b>{}</b>", rich_text(exercise.text), rich_text(exercise.question));
+    for (number, choice) in (1..).zip(&exercise.choices) {
+        caption += &format!("<span>{number}. {}</span>", rich_text(choice));
+    }
+    let at = exercise.script.start;
+    let panels = exercise.panels.split(' ').filter_map(|name| Panel::named(name).ok()).collect();
+    let mut figure = Figure::new(exercise.script).map_err(|error| error.to_string())?;
+    of_app(&mut figure, at, panels, exercise.name, caption, options)
+}
+
+fn of_app(
+    figure: &mut Figure,
+    at: Time,
+    panels: Vec<Panel>,
+    name: &str,
+    caption: String,
+    options: &Options,
+) -> Result<String, String> {
+    let height = options.height()?;
+    let class = if height.is_some() { "qs-app" } else { "qs-app qs-responsive" };
+    let height = height.unwrap_or(APP_HEIGHT);
+    let title = options.get("label").unwrap_or(name).into();
+    let pictures = draw(figure, at, [panels.clone(), panels], height, &APP_ROWS);
+    Ok(Poster { class, data: String::new(), height, title, pictures, caption, footer: String::new() }.markup())
+}
+
+/// A figure with a control rests on its outcome. Others rest on a moment at which something happens.
+fn preview_time(figure: &mut Figure) -> Time {
+    let has_control = figure.script().control.is_some();
+    let horizon = if has_control { figure.script().end } else { figure.script().poster_time() };
+    while !figure.prepare(horizon) {}
+    if has_control { figure.script().end } else { figure.initial_time() }
+}
+
+fn draw(figure: &mut Figure, at: Time, [wide, narrow]: [Vec<Panel>; 2], height: f64, rows: &Rows) -> String {
+    while !figure.prepare(at) {}
+    let mut markup = String::new();
+    for (class, width, panels, rows) in [("qs-wide", WIDE, wide, rows.wide), ("qs-narrow", NARROW, narrow, rows.narrow)]
+    {
+        let height = Some(height - BORDERS - rows);
+        let svg =
+            figure.frame(at, &FrameOptions { width, height, panels, theme: Theme::Page, ..FrameOptions::default() });
+        markup += &format!("<span class=\"{class}\">{}</span>", svg.trim_end());
+    }
+    markup
+}
+
+fn caption(figure: &mut Figure, at: Time, is_opening: bool) -> String {
+    if at >= figure.script().end
+        && let Some(outcome) = figure.outcome()
+        && !outcome.text.is_empty()
+    {
+        let class = if outcome.is_violated { "qs-outcome qs-violated" } else { "qs-outcome" };
+        return format!("<span class=\"{class}\">{}</span>", escape(&outcome.text));
+    }
+    let script = figure.script();
+    let text = match script.captions.iter().find(|(time, _)| *time == at) {
+        Some((_, text)) => rich_text(text),
+        None if is_opening && !script.scenario.about.is_empty() => rich_text(&script.scenario.about),
+        None => escape(&figure.narration(at)),
+    };
+    format!("<span>{text}</span>")
+}
+
+/// Renders an author's text.
+fn rich_text(text: &str) -> String {
+    escape(&quorumscope_figure::glossary::plain(text))
+}
+
+impl Poster {
+    fn markup(&self) -> String {
+        let Self { class, data, height, title, pictures, caption, footer } = self;
+        // The strut gives the element its height until the script has loaded.
+        format!(
+            "<span class=\"qs-poster {class}\"{data}>\
+             <svg class=\"qs-strut\" width=\"1\" height=\"{}\" aria-hidden=\"true\"></svg>\
+             <span class=\"qs-rows\"><span class=\"qs-title\">{}</span>{pictures}\
+             <span class=\"qs-caption\">{caption}</span><span class=\"qs-footer\">{footer}</span></span></span>",
+            height - BORDERS,
+            escape(title),
+        )
+    }
+}
