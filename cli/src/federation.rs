@@ -20,6 +20,7 @@ use quorumscope_federation::shard;
 use quorumscope_federation_lab::agents::{self, Options, Script, generate, named};
 use quorumscope_federation_lab::scenario::{self, Player, Scenario};
 use quorumscope_federation_lab::sim::Report;
+use quorumscope_figure::rich_text;
 use serde_json::{Value, json};
 
 use crate::failure::Failure;
@@ -215,9 +216,9 @@ fn run_file(path: &Path, run: &RunOptions, format: Format) -> Result<ExitCode, F
     let mut questions = Vec::new();
     for (number, question) in player.scenario().questions.iter().enumerate() {
         let choice = player.answer(number).and_then(|(choice, _)| question.page.choices.get(choice));
-        let answer = choice.map(|choice| choice.statement.as_str());
-        let text = &question.page.question.text;
-        let _ = writeln!(results, "{:<9}  {text} {}", "question", answer.unwrap_or("No choice came true"));
+        let answer = choice.map(|choice| rich_text::plain(&choice.statement));
+        let text = rich_text::plain(&question.page.question.text);
+        let _ = writeln!(results, "{:<9}  {text} {}", "question", answer.as_deref().unwrap_or("No choice came true"));
         questions.push(json!({ "text": text, "answer": answer }));
     }
 

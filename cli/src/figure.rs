@@ -6,7 +6,6 @@ use std::process::ExitCode;
 
 use clap::value_parser;
 use quorumscope_core::types::Time;
-use quorumscope_figure::scenarios::papers;
 use quorumscope_figure::{Error, Figure, FrameOptions, MAX_RECORDS, Overrides, Panel, Script, Theme, read_time};
 
 use crate::failure::Failure;
@@ -28,7 +27,8 @@ pub struct Arguments {
     /// List the built-in scenarios
     #[arg(long, exclusive = true)]
     list: bool,
-    /// The moment to draw, such as 2s [default: the middle caption, or else shortly before the last commit]
+    /// The moment to draw, such as 2s [default: the middle caption, that of a paper's figure, or else shortly before
+    /// the last commit]
     #[arg(long, value_name = "TIME", value_parser = read_time, conflicts_with_all = ["from", "until"])]
     at: Option<Time>,
     /// Start time of the animation, or of the diagram with --lanes
@@ -43,8 +43,9 @@ pub struct Arguments {
     /// Also draw the logs
     #[arg(long)]
     logs: bool,
-    /// Comma-separated panels to draw: cluster, timers, round, board, logs, lanes
-    #[arg(long, value_parser = Panel::named, value_delimiter = ',', default_value = "cluster")]
+    /// Comma-separated panels to draw: cluster, timers, round, board, logs, lanes [default: cluster, or those of a
+    /// paper's figure]
+    #[arg(long, value_parser = Panel::named, value_delimiter = ',')]
     panels: Vec<Panel>,
     /// Colour theme: auto follows the reader's browser; light and dark need no CSS
     #[arg(long, value_parser = Theme::named, default_value = "auto")]
@@ -80,13 +81,7 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
 
     let path = Path::new(name);
     let is_file = scenario::is_file(path);
-    let source = if is_file {
-        run::read_text(path)?
-    } else if let Some(run) = papers::by_id(name) {
-        run.scenario.toml.into()
-    } else {
-        name.clone()
-    };
+    let source = if is_file { run::read_text(path)? } else { name.clone() };
 
     let svg = render_svg(&source, arguments).map_err(|error| match error {
         Error::Scenario(error) if is_file => Failure::input(error.in_file(name)),
@@ -118,8 +113,9 @@ fn render_svg(source: &str, arguments: &Arguments) -> Result<String, Error> {
     }
 
     let at = until.or(arguments.at).unwrap_or_else(|| figure.initial_time());
-    let mut panels = arguments.panels.clone();
-    if logs {
+    let mut panels =
+        if arguments.panels.is_empty() { figure.script().panels.clone() } else { arguments.panels.clone() };
+    if logs && !panels.contains(&Panel::Logs) {
         panels.push(Panel::Logs);
     }
     let width = arguments.width.into();

@@ -3,9 +3,10 @@
 use std::fmt::Write as _;
 use std::path::PathBuf;
 use std::process::ExitCode;
+use std::sync::Arc;
 
-use quorumscope_figure::glossary::plain;
-use quorumscope_figure::lessons::{Error, Lesson, link};
+use quorumscope_figure::lessons::{self, Error, Lesson, link};
+use quorumscope_figure::rich_text::plain;
 use serde_json::json;
 
 use crate::failure::Failure;
@@ -16,7 +17,7 @@ use crate::run::read_text;
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example:\n  quorumscope lesson web/figure/lessons/first-election.toml --events")]
 pub struct Arguments {
-    /// The lesson, a TOML file
+    /// A lesson file, or the name of a built-in lesson
     file: PathBuf,
     /// Also print the events of each page's run, with their times
     #[arg(long)]
@@ -33,15 +34,20 @@ pub struct Arguments {
 pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
     let format_with_location =
         |error: &Error| format!("{}:{}: {}", arguments.file.display(), error.line, error.message);
-    let lesson =
-        Lesson::read(&read_text(&arguments.file)?).map_err(|error| Failure::input(format_with_location(&error)))?;
+    let lesson = match lessons::by_id(&arguments.file.to_string_lossy()) {
+        Some(built_in) if !crate::scenario::is_file(&arguments.file) => built_in,
+        Some(_) | None => {
+            let text = read_text(&arguments.file)?;
+            Arc::new(Lesson::read(&text).map_err(|error| Failure::input(format_with_location(&error)))?)
+        }
+    };
     let mut text = format!("{}\n", lesson.file.name);
     let mut has_problems = false;
     let mut pages = Vec::new();
     // Writing to a string cannot fail.
     for (number, (page, page_check)) in (1..).zip(lesson.file.pages.iter().zip(lesson.check())) {
         let question = plain(&page.question.text);
-        let verdict = page.verdict(None, page_check.answer);
+        let verdict = plain(&page.verdict(None, page_check.answer));
         let _ = writeln!(text, "page {number}, up to {} ms: {question} {verdict}", report::millis(page_check.end));
         let mut events = Vec::new();
         if arguments.events {
@@ -58,7 +64,7 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
         pages.push(json!({
             "end_ms": report::millis(page_check.end),
             "question": question,
-            "answer": page_check.answer.and_then(|index| page.choices.get(index)).map(|choice| &choice.statement),
+            "answer": page_check.answer.and_then(|index| page.choices.get(index)).map(|choice| plain(&choice.statement)),
             "events": events,
             "problems": page_check.problems.iter().map(format_with_location).collect::<Vec<_>>(),
         }));

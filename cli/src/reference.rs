@@ -4,8 +4,9 @@
 
 use std::process::ExitCode;
 
-use quorumscope_figure::glossary::{WORDS, plain};
+use quorumscope_figure::glossary::WORDS;
 use quorumscope_figure::lessons::{self, Lesson};
+use quorumscope_figure::rich_text::plain;
 use quorumscope_figure::scenarios::{self, BuiltInScenario};
 use quorumscope_lab::scenario::{ProtocolName, Scenario};
 use serde_json::{Value, json};
@@ -21,7 +22,7 @@ pub fn run(mut program: clap::Command) -> Result<ExitCode, Failure> {
         "commands": describe_commands(&mut program),
         "rules": ProtocolName::switchable_rules().map(|rule| rule.name()).collect::<Vec<_>>(),
         "glossary": WORDS,
-        "scenarios": scenarios::embeddable().map(describe_scenario).collect::<Result<Vec<_>, _>>()?,
+        "scenarios": scenarios::all().map(describe_scenario).collect::<Result<Vec<_>, _>>()?,
         "lessons": lessons::all().map(|built_in| describe_lesson(&built_in)).collect::<Vec<_>>(),
     }))?;
     Ok(ExitCode::SUCCESS)
@@ -55,13 +56,13 @@ fn describe_lesson(lesson: &Lesson) -> Value {
         json!({
             "text": plain(&page.text.text),
             "question": plain(&page.question.text),
-            "choices": page.choices.iter().map(|choice| &choice.statement).collect::<Vec<_>>(),
+            "choices": page.choices.iter().map(|choice| plain(&choice.statement)).collect::<Vec<_>>(),
             "answer": checked.answer,
             "panels": slide.show.panels,
             "start_ms": report::millis(slide.start),
             "end_ms": report::millis(checked.end),
             "why": plain(&page.explanation.text),
-            "source": page.source,
+            "source": plain(&page.source.text),
         })
     });
     json!({ "id": lesson.id(), "title": lesson.file.name, "about": lesson.file.about, "pages": pages.collect::<Vec<_>>() })

@@ -3,8 +3,7 @@
 use std::path::Path;
 use std::process::ExitCode;
 
-use quorumscope_figure::scenarios::papers::PAPER_RUNS;
-use quorumscope_figure::{glossary, scenarios};
+use quorumscope_figure::{catalogue, rich_text, scenarios};
 use quorumscope_lab::scenario::Scenario;
 use serde_json::json;
 
@@ -20,9 +19,11 @@ pub fn is_file(argument: &Path) -> bool {
 /// Reads a scenario file, or the built-in scenario of that name.
 pub fn read(argument: &Path) -> Result<Scenario, Failure> {
     let name = argument.display().to_string();
-    let text = match quorumscope_figure::source_of(&name) {
+    // A slash belongs to a path, unless the name of a lesson precedes it.
+    let could_be_name = name.split_once('/').is_none_or(|(stem, _)| catalogue::is_lesson(stem));
+    let text = match catalogue::source_of(&name) {
         Ok(text) if !is_file(argument) => text,
-        Err(unknown) if !is_file(argument) && !argument.exists() && !name.contains('/') => {
+        Err(unknown) if !is_file(argument) && !argument.exists() && could_be_name => {
             return Err(Failure::input(unknown.to_string()));
         }
         Ok(_) | Err(_) => read_text(argument)?,
@@ -32,12 +33,12 @@ pub fn read(argument: &Path) -> Result<Scenario, Failure> {
 
 /// Prints the name of each built-in scenario. The text adds its title and the first sentence of its description.
 pub fn print_names(format: Format) -> Result<ExitCode, Failure> {
-    let names: Vec<&str> = quorumscope_figure::names().chain(PAPER_RUNS.iter().map(|run| run.scenario.id)).collect();
+    let names: Vec<&str> = catalogue::names().collect();
     let width = names.iter().map(|name| name.len()).max().unwrap_or_default();
     let mut lines = Vec::new();
     for (name, built_in) in names.iter().zip(scenarios::all()) {
         let scenario = Scenario::from_toml(built_in.toml).map_err(|error| Failure::input(error.in_file(name)))?;
-        let about = glossary::plain(&scenario.about).replace('\n', " ");
+        let about = rich_text::plain(&scenario.about).replace('\n', " ");
         let sentence = about.split_inclusive(". ").next().unwrap_or_default().trim_end();
         lines.push(format!("{name:width$}  {:8}  {}. {sentence}", scenario.protocol.name(), built_in.title));
     }

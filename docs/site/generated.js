@@ -68,8 +68,8 @@ export function catalogue() {
     `## ${title}`,
     table(["scenario", "what it shows"], reference.scenarios.filter(({ protocol }) => protocol === key).map(row)),
   ]);
-  const intro = "The page, the element and `quorumscope figure` know these scenarios by name.";
-  return page("scenarios/index.html", "web/figure/src/scenarios.rs", "# Built-in scenarios", intro, groups);
+  const intro = "The page, the element, the npm package and the command line know these scenarios by name.";
+  return page("scenarios/index.html", "web/figure/catalogue/src/scenarios.rs", "# Built-in scenarios", intro, groups);
 }
 
 export const scenarios = () =>

@@ -22,7 +22,7 @@ const MILLISECONDS_LIMIT: f64 = 9_007_199_254_740.0;
 /// Options of the `Simulation` constructor.
 #[derive(Clone, Debug, Default)]
 pub struct Options {
-    /// A scenario document.
+    /// A scenario document, or a built-in name.
     pub scenario: Option<String>,
     /// The protocol name, such as `raft`.
     pub protocol: Option<String>,

@@ -1,6 +1,6 @@
 /** Options for a new simulation. Pass either a scenario, or a protocol and a number of nodes. */
 export interface SimulationOptions {
-  /** A scenario document in TOML. It specifies the protocol and the nodes. */
+  /** A scenario in TOML, or a built-in name such as `split-brain`. It specifies the protocol and the nodes. */
   scenario?: string;
   protocol?: "raft" | "paxos" | "pbft" | "hotstuff" | "hybrid";
   /** The number of nodes, from 1 to 99. Default: 5. */

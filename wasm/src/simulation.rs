@@ -5,6 +5,7 @@
 //! because the Rust object no longer exists. Time advances only on request: call `runUntil` from a timer. Read
 //! `history` next.
 
+use quorumscope_catalogue as catalogue;
 use quorumscope_core::record::Command;
 use quorumscope_core::types::{NodeId, Time};
 use quorumscope_lab::scenario::{ExpectationResult, ProtocolName, Run, Scenario, protocol, share};
@@ -316,7 +317,10 @@ fn build_scenario(options: &convert::Options) -> Result<Scenario, Error> {
             let text = "a scenario defines its own protocol and nodes: omit `protocol` and `nodes`";
             return Err(Error::Options(text.into()));
         }
-        Some(text) => Scenario::from_toml(text)?,
+        Some(source) => match catalogue::as_name(source) {
+            Some(name) => Scenario::from_toml(catalogue::find(name)?.toml)?,
+            None => Scenario::from_toml(source)?,
+        },
         None => {
             let protocol_name = match &options.protocol {
                 Some(name) => protocol(name).map_err(|error| Error::Options(error.message))?,

@@ -6,7 +6,7 @@
 //! | part | meaning |
 //! | --- | --- |
 //! | none, `protocol=NAME` | the first screen |
-//! | `laboratory`, `scenario=ID`, `without=RULE`, `v1.…` | the Laboratory, a built-in scenario, a share link |
+//! | `laboratory`, `scenario=NAME`, `without=RULE`, `v1.…` | the Laboratory, a built-in scenario, a share link |
 //! | `learn`, `learn=…`, `challenges`, `challenge=…` | the lessons and the challenges |
 //! | `live`, `live=ROOM` with `token=TOKEN` | a live cluster |
 //! | `lecture` | an option of every target |
@@ -17,6 +17,7 @@
 
 use std::sync::Arc;
 
+use quorumscope_figure::catalogue;
 use quorumscope_figure::challenges::{self, Challenge};
 use quorumscope_lab::protocols::ProtocolName;
 use quorumscope_lab::scenario::share::{self, ShareLink};
@@ -122,6 +123,26 @@ impl LinkContent {
             other_engine: false,
         }
     }
+
+    /// The run that has this name in the catalogue. A lesson page opens at its start.
+    ///
+    /// # Errors
+    /// One line with advice, if the name is unknown.
+    pub fn from_name(name: &str) -> Result<Self, String> {
+        let run = catalogue::find(name).map_err(|error| error.message)?;
+        let Some(page) = run.page else {
+            return scenarios::by_id(run.id).map(Self::from_built_in).ok_or_else(|| notice::UNKNOWN_ADDRESS.into());
+        };
+        let mut scenario = Scenario::from_toml(run.toml).map_err(|error| error.message)?;
+        // A lesson can have the title of a scenario, whose description would not fit this run.
+        scenario.name = words::learn::run_name(&scenario.name, page);
+        let [start, _] = run.time_range();
+        Ok(Self {
+            scenario: Document::from(scenario).prolonged(),
+            cursor: start.map(|time| CursorLocation { time: Micros::from(time), position: None }),
+            ..Self::from_built_in(scenarios::first())
+        })
+    }
 }
 
 /// The fragment that opens a built-in scenario in the debugger, at the first hit of a rule.
@@ -178,9 +199,9 @@ fn parse_target(part: &str) -> Route {
             Ok((protocol, _)) => Target::Home { protocol: Some(protocol), template: None },
             Err(reason) => Target::InvalidRun(reason),
         },
-        Some(("scenario", id)) => match scenarios::by_id(id) {
-            Some(built_in) => Target::Run(LinkContent::from_built_in(built_in)),
-            None => Target::InvalidRun(notice::UNKNOWN_ADDRESS.into()),
+        Some(("scenario", name)) => match LinkContent::from_name(name) {
+            Ok(content) => Target::Run(content),
+            Err(reason) => Target::InvalidRun(reason),
         },
         Some(("without", rule)) => match first_scenario_without(rule) {
             Some(content) => Target::Run(content),

@@ -6,7 +6,7 @@
 //! `next index` and `nextindex` are the same query.
 
 use quorumscope_core::rules::Rule;
-use quorumscope_figure::{challenges, glossary};
+use quorumscope_figure::{challenges, rich_text};
 use quorumscope_lab::scenario::ProtocolName;
 
 use crate::lessons::Lesson;
@@ -143,7 +143,7 @@ pub fn search(input: &str) -> Vec<Hit> {
         );
     }
     for protocol in ProtocolName::ALL {
-        for built_in in scenarios::embeddable().filter(|built_in| built_in.protocol() == protocol) {
+        for built_in in scenarios::without_papers().filter(|built_in| built_in.protocol() == protocol) {
             let group = protocol.presentation().title;
             add_if_matching(
                 group,
@@ -161,7 +161,7 @@ pub fn search(input: &str) -> Vec<Hit> {
     for lesson in lessons::all() {
         let mut keywords = vec![bar::LESSONS, &lesson.file.about, lesson.id().unwrap_or_default()];
         for page in &lesson.file.pages {
-            keywords.push(&page.source);
+            keywords.push(&page.source.text);
         }
         let rank = if is_lesson_on(&lesson, &query) { Rank::Lesson } else { Rank::Mention };
         add_if_matching(
@@ -176,12 +176,12 @@ pub fn search(input: &str) -> Vec<Hit> {
     for lesson in lessons::all() {
         for (index, page) in lesson.file.pages.iter().enumerate() {
             let number = index + 1;
-            let title = format!("{}, page {number}: {}", lesson.file.name, glossary::plain(&page.question.text));
+            let title = format!("{}, page {number}: {}", lesson.file.name, rich_text::plain(&page.question.text));
             let target = Target::Link(format!("{}/{number}", lessons::link::fragment(&lesson, 0)));
             add_if_matching(
                 bar::QUESTIONS,
                 &title,
-                &[&page.text.text, &page.explanation.text, &page.source],
+                &[&page.text.text, &page.explanation.text, &page.source.text],
                 Rank::Mention,
                 target,
             );

@@ -24,6 +24,12 @@ fn figure_renders_frame_diagram_and_animation() {
 }
 
 #[test]
+fn paper_figure_has_its_own_moment_and_panels() {
+    assert_eq!(render_figure("raft-figure-7"), render_figure("raft-figure-7 --at 100ms --panels cluster,logs"));
+    assert_ne!(render_figure("raft-figure-7"), render_figure("raft-figure-7 --panels cluster"));
+}
+
+#[test]
 fn figure_from_file_matches_built_in_scenario() {
     let out = test_dir("figure").join("f.svg").display().to_string();
     assert!(quorumscope(&["figure", &shipped_scenario("snapshot.toml"), "--at", "2s", "--out", &out]).status.success());

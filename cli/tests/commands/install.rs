@@ -65,6 +65,15 @@ fn listed_scenarios_run_by_name() {
 }
 
 #[test]
+fn lessons_and_their_pages_open_by_name() {
+    for arguments in [["run", "log-replication/1"], ["figure", "log-replication/1"], ["lesson", "leader-election"]] {
+        let output = quorumscope(&arguments);
+        assert!(output.status.success(), "{arguments:?}: {}", lossy_text(&output.stderr));
+    }
+    assert!(expect_error(&["run", "figure-8/9"]).contains("\"figure-8/1\" to \"figure-8/4\""));
+}
+
+#[test]
 fn files_take_precedence_over_built_in_names() {
     let dir = test_dir("shadowed-names");
     for (command, name) in [("run", "leader-crash"), ("analyze", "etcd-slow-disk")] {

@@ -6,9 +6,11 @@
 //!
 //! This crate does not depend on a simulator and does not interpret scenario keys, expectations or times. It passes
 //! them to its host (the laboratory or the map) as a [`Script`], and maps the host's errors back to lines of the
-//! lesson. [`challenge`] reads challenge files in the same way.
+//! lesson. [`challenge`] reads challenge files in the same way, and [`markup`] parses the prose in both.
 
 pub mod challenge;
+pub mod markup;
+mod mentions;
 mod read;
 mod script;
 #[cfg(test)]
@@ -62,7 +64,7 @@ pub struct Page {
     /// The explanation of the correct answer.
     pub explanation: SpannedString,
     /// A citation for the explanation. May be empty.
-    pub source: String,
+    pub source: SpannedString,
     /// The page's changes to the scenario.
     overrides: Layer,
 }
@@ -181,37 +183,11 @@ impl Page {
         if chosen == answer { format!("Correct: {statement}.") } else { format!("The answer: {statement}.") }
     }
 
-    /// Returns the names and numbers in the page's text, captions and explanation that are not backed by an event or by
-    /// the correct choice.
-    #[must_use]
-    pub fn unverified_words(&self, answer: usize) -> Vec<SpannedString> {
-        let mut verified_words: Vec<&str> = Vec::new();
-        for claim in self.events.iter().chain(self.choices.get(answer)) {
-            for fact in &claim.expectation {
-                verified_words.extend(numeric_words(&fact.value));
-            }
-            for line in &claim.lines {
-                verified_words.extend(numeric_words(line));
-            }
-        }
-
-        let prose = [&self.text, &self.explanation].map(|string| (&string.text, string.offset));
-        let captions = self.events.iter().map(|event| (&event.statement, event.offset));
-        let mut unverified: Vec<SpannedString> = Vec::new();
-        for (text, offset) in prose.into_iter().chain(captions) {
-            for word in numeric_words(text) {
-                let is_listed = unverified.iter().any(|listed| listed.text == word);
-                if !verified_words.contains(&word) && !is_listed {
-                    unverified.push(SpannedString { text: word.into(), offset });
-                }
-            }
-        }
-        unverified
+    /// Iterates over the page's prose, which may have [`markup`], with its byte offsets.
+    pub fn texts(&self) -> impl Iterator<Item = (&str, usize)> {
+        let strings =
+            [&self.text, &self.question, &self.explanation, &self.source].map(|string| (&*string.text, string.offset));
+        let statements = self.choices.iter().chain(&self.events).map(|claim| (&*claim.statement, claim.offset));
+        strings.into_iter().chain(statements)
     }
-}
-
-/// Returns the words that contain a digit: numbers, and names such as `n4`.
-fn numeric_words(text: &str) -> impl Iterator<Item = &str> {
-    text.split(|character: char| !character.is_ascii_alphanumeric())
-        .filter(|word| word.bytes().any(|byte| byte.is_ascii_digit()))
 }

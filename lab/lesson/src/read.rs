@@ -151,7 +151,7 @@ fn read_page(table: Value<'_>, previous_page: Option<&Page>) -> ParseResult<Page
         choices,
         events: events.into_iter().map(read_event).collect::<ParseResult<_>>()?,
         explanation: require("why", "the explanation of the answer")?.string()?,
-        source: table.optional_string("source")?.unwrap_or_default().text,
+        source: table.optional_string("source")?.unwrap_or_default(),
         overrides,
     })
 }

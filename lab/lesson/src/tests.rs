@@ -102,6 +102,33 @@ fn unverified_words_lists_unsupported_names_and_numbers() {
 }
 
 #[test]
+fn unverified_claims_ignore_outside_facts() {
+    let claims = |text: &str| {
+        let file = LESSON_FILE.replace("n1 crashes, and n2 waits.", text).replace(" in term 7", "");
+        let lesson = Lesson::read(&file).expect(text);
+        let claims = lesson.pages[0].unverified_claims(0, &|time| time == "2ms");
+        claims.into_iter().map(|claim| claim.text).collect::<Vec<_>>().join(" ")
+    };
+    for text in [
+        "On 2 November 2020, at 14:43 UTC, etcd 3.4 lost n1 for 43 seconds, or 43 s. It took 6 minutes.",
+        "See [report 17](https://a.org/n7/2020), https://a.org/n8 and RFC 9000.",
+        "It was a long term. 2021 began with 5 nodes, 60 ms apart, and wrote entries 5 minutes later.",
+        "The real cluster was in term `4711` at `300 ms`, on `n2-standard-4`.",
+        "n1 crashes at 2 ms.",
+    ] {
+        assert_eq!(claims(text), "", "{text}");
+    }
+    for (text, expected) in [
+        ("**n7**'s vote reaches [c2](a).", "n7 c2"),
+        ("Term 4 follows [[view]] **5** (index 6), and sequence number 8.", "4 5 6 8"),
+        ("It has entries 4, 5 and 6. 7 days pass.", "4 5 6"),
+        ("At 300 ms it waits, and at 1.5s it leads.", "300ms 1.5s"),
+    ] {
+        assert_eq!(claims(text), expected);
+    }
+}
+
+#[test]
 fn misspelt_page_header_is_detected_as_lesson() {
     for header in ["[[page]]", "[[ page ]]", "[page]", "[[pages]]"] {
         assert!(Lesson::is_lesson(&LESSON_FILE.replace("[[page]]", header)), "{header}");

@@ -88,6 +88,21 @@ test("a workflow state machine accepts text commands", () => {
   );
 });
 
+test("a built-in scenario opens by its id, its alias or its lesson page", () => {
+  const digestOf = (scenario) => {
+    const sim = new Simulation({ scenario, records: false });
+    sim.runUntil(1000);
+    return sim.digest();
+  };
+  equal(digestOf("split-brain"), digestOf("cut-off-leader"));
+  ok(digestOf("log-replication/1") !== digestOf("log-replication"));
+  equal(new Simulation({ scenario: "raft-figure-7" }).view().nodes.length, 7);
+  throws(
+    () => new Simulation({ scenario: "split-brian" }),
+    (error) => error.code === "bad-scenario" && error.message.includes('did you mean "split-brain"'),
+  );
+});
+
 test("an invalid argument throws an Error with a code and leaves the simulation unchanged", () => {
   const sim = new Simulation({ nodes: 3 });
   const before = sim.digest();

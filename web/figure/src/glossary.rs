@@ -3,8 +3,13 @@
 //! Authors reference a term as `[[leader]]`, or as `[[leaders|leader]]` with the display text first. Terms are never
 //! detected automatically, because a word can have two meanings: a HotStuff block is not a snapshot block. References
 //! to unknown terms are left unchanged.
+//!
+//! The functions here interpret no other markup, so they suit generated text that quotes keys, values and names. For an
+//! author's text, use [`rich_text`](crate::rich_text).
 
 mod words;
+
+use quorumscope_lesson::markup::TermReference;
 
 pub use words::WORDS;
 
@@ -37,22 +42,9 @@ pub fn index(name: &str) -> Option<usize> {
     TERM_NAMES.iter().position(|term| term.eq_ignore_ascii_case(name))
 }
 
-/// A `[[...]]` span with no further brackets inside.
-struct TermSpan<'a> {
-    start: usize,
-    end: usize,
-    display_text: &'a str,
-    name: &'a str,
-}
-
-fn term_spans(text: &str) -> impl Iterator<Item = TermSpan<'_>> {
-    text.match_indices('[').filter_map(move |(start, _)| {
-        let after_opening = text.get(start..)?.strip_prefix("[[")?;
-        let (contents, after_contents) = after_opening.split_at(after_opening.find(['[', ']'])?);
-        let (display_text, name) = contents.split_once('|').unwrap_or((contents, contents));
-        let end = start + "[[".len() + contents.len() + "]]".len();
-        after_contents.starts_with("]]").then_some(TermSpan { start, end, display_text, name })
-    })
+/// Iterates over the references in `text`, with their byte offsets.
+fn term_references(text: &str) -> impl Iterator<Item = (usize, TermReference<'_>)> {
+    text.match_indices('[').filter_map(move |(start, _)| Some((start, TermReference::at_start(&text[start..])?)))
 }
 
 /// Splits `text` into plain text and glossary references.
@@ -60,13 +52,13 @@ fn term_spans(text: &str) -> impl Iterator<Item = TermSpan<'_>> {
 pub fn segments(text: &str) -> Vec<Segment<'_>> {
     let mut segments = Vec::new();
     let mut plain_start = 0;
-    for span in term_spans(text) {
-        let Some(term) = index(span.name) else { continue };
-        if plain_start < span.start {
-            segments.push(Segment::Plain(&text[plain_start..span.start]));
+    for (start, reference) in term_references(text) {
+        let Some(term) = index(reference.name) else { continue };
+        if plain_start < start {
+            segments.push(Segment::Plain(&text[plain_start..start]));
         }
-        segments.push(Segment::Term(span.display_text, term));
-        plain_start = span.end;
+        segments.push(Segment::Term(reference.display_text, term));
+        plain_start = start + reference.len;
     }
     if plain_start < text.len() {
         segments.push(Segment::Plain(&text[plain_start..]));
@@ -86,7 +78,7 @@ pub fn plain(text: &str) -> String {
 /// Returns the terms that `text` references but the glossary does not define.
 #[must_use]
 pub fn unknown(text: &str) -> Vec<&str> {
-    term_spans(text).map(|span| span.name).filter(|name| index(name).is_none()).collect()
+    term_references(text).map(|(_, reference)| reference.name).filter(|name| index(name).is_none()).collect()
 }
 
 /// Escapes glossary markup without changing how `text` looks. Use it to embed client data in marked-up text.

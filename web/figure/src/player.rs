@@ -156,14 +156,16 @@ impl Figure {
     /// Picks a time for the initial frame. Call `prepare` for the script's [`poster_time`](Script::poster_time) first.
     ///
     /// This is shortly before the last commit, while the deciding messages are in flight. It is the poster time instead
-    /// if the script has captions, nothing commits, a fault follows the last commit, or a property is violated.
+    /// if the script has captions or is a paper's figure, nothing commits, a fault follows the last commit, or a
+    /// property is violated.
     #[must_use]
     pub fn initial_time(&self) -> Time {
-        let Script { scenario, captions, start, end, .. } = &self.script;
+        let Script { scenario, captions, start, end, paper_moment, .. } = &self.script;
+        let has_chosen_moment = !captions.is_empty() || paper_moment.is_some();
         let events = || self.events().iter().filter(|event| (*start..=*end).contains(&event.at));
         let has_violation = events().any(|event| matches!(event.kind, EventKind::Violation(_)));
         match events().rfind(|event| matches!(event.kind, EventKind::Commit(..) | EventKind::Fault)) {
-            Some(Event { at, kind: EventKind::Commit(..), .. }) if captions.is_empty() && !has_violation => {
+            Some(Event { at, kind: EventKind::Commit(..), .. }) if !has_chosen_moment && !has_violation => {
                 Time(at.0.saturating_sub(latency(scenario).whole_micros() / 2)).max(*start)
             }
             Some(_) | None => self.script.poster_time(),

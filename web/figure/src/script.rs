@@ -4,13 +4,14 @@
 //! comment line such as `#: 600ms The network splits.`, so the text remains a valid scenario. A line such as
 //! `#: show roles values` selects the details of the cluster panel.
 
+use quorumscope_catalogue::{self as catalogue, NamedRun};
 use quorumscope_core::types::Time;
 use quorumscope_lab::scenario::{self, MAX_DOCUMENT_BYTES, Scenario, ScenarioError, parse_duration};
 use toml::de::DeTable;
 
 use crate::draw::cluster::Details;
 use crate::speed::{Speed, latency};
-use crate::{Error, named};
+use crate::{Error, Panel};
 
 /// The minimum length of the underlying run. It leaves time to continue interactively, in the figure or the web app.
 const MIN_RUN_LENGTH: Time = Time(600_000_000);
@@ -50,7 +51,7 @@ pub struct Overrides {
 pub struct Script {
     /// The scenario. Its expectations are removed, because a figure does not show them.
     pub scenario: Scenario,
-    /// The captions, sorted by time.
+    /// The captions, sorted by time. They are [rich text](crate::rich_text).
     pub captions: Vec<(Time, String)>,
     /// The start of playback.
     pub start: Time,
@@ -58,6 +59,10 @@ pub struct Script {
     pub end: Time,
     /// The optional elements to show in the cluster panel.
     pub details: Details,
+    /// The panels to show if the author chooses none: those of a paper's figure, or else the cluster.
+    pub panels: Vec<Panel>,
+    /// The time of the state that a paper's figure shows. `None` for any other run, and after an override changes it.
+    pub paper_moment: Option<Time>,
 }
 
 /// Parses a time such as `1.5s` or `600ms`.
@@ -74,29 +79,34 @@ impl Script {
     /// # Errors
     /// Fails if the name is unknown, the scenario is invalid, or the options conflict with it.
     pub fn read(source: &str, options: &Overrides) -> Result<Self, Error> {
-        let trimmed_source = source.trim();
-        let is_name = !trimmed_source.is_empty() && !trimmed_source.contains(['=', '#', '[', '\n']);
-        let named_run = if is_name { Some(named::find(trimmed_source)?) } else { None };
-        let text = match named_run {
-            Some(run) => run.source(),
-            None => source.into(),
-        };
+        let named_run = catalogue::as_name(source).map(catalogue::find).transpose()?;
+        let text = named_run.map_or(source, |run| run.toml);
+        let paper_view = named_run.and_then(|run| run.paper_view);
 
-        let (mut scenario, has_until) = parse_with_overrides(&text, options)?;
+        let (mut scenario, has_until) = parse_with_overrides(text, options)?;
         let until = scenario.until;
         scenario.expect.clear();
         scenario.until = until.max(MIN_RUN_LENGTH);
 
-        let chosen_details = read_details(&text)?.or(named_run.and_then(named::NamedRun::details)).unwrap_or_default();
+        let chosen_details = read_details(text)?.or(named_run.and_then(page_details)).unwrap_or_default();
         let details = Details { disks: false, controls: false, tools: false, ..chosen_details };
-        let mut script = Self { scenario, details, captions: Vec::new(), start: Time(0), end: Time(0) };
+        let panels = match paper_view {
+            Some("both") => vec![Panel::Cluster, Panel::Logs],
+            Some(view) => vec![Panel::named(view)?],
+            None => vec![Panel::Cluster],
+        };
+        let mut script =
+            Self { scenario, details, panels, paper_moment: None, captions: Vec::new(), start: Time(0), end: Time(0) };
         // Built-in captions are only accurate for the original protocol, node count and seed.
         let is_overridden = options.protocol.is_some() || options.nodes.is_some() || options.seed.is_some();
         if named_run.is_none() || !is_overridden {
-            script.read_captions(&text)?;
+            script.read_captions(text)?;
+        }
+        if paper_view.is_some() && !is_overridden {
+            script.paper_moment = named_run.and_then(NamedRun::key_moment);
         }
 
-        let [page_start, page_end] = named_run.map(named::NamedRun::time_range).unwrap_or_default();
+        let [page_start, page_end] = named_run.map(NamedRun::time_range).unwrap_or_default();
         let default_start = page_start.or_else(|| script.lead_in_time(named_run?)).unwrap_or_default();
         script.start = match (options.start, options.end) {
             (Some(start), _) => start,
@@ -105,7 +115,7 @@ impl Script {
         };
 
         let has_waiting_step = script.scenario.steps.iter().any(|step| step.wait.is_some());
-        let needs_whole_run = has_waiting_step || (has_until && !is_name);
+        let needs_whole_run = has_waiting_step || paper_view.is_some() || (has_until && named_run.is_none());
         let plays_whole_run = needs_whole_run && script.start < until && until <= MAX_DEFAULT_END;
         script.end = match (options.end, page_end) {
             (Some(end), _) => end,
@@ -124,8 +134,12 @@ impl Script {
         Ok(script)
     }
 
-    /// The time at which a built-in run starts to play: its first caption, or shortly before its key moment.
-    fn lead_in_time(&self, run: &named::NamedRun) -> Option<Time> {
+    /// The time at which a built-in run starts to play: its first caption, or shortly before its key moment. A paper's
+    /// run plays from time 0, because all of it leads up to the figure.
+    fn lead_in_time(&self, run: &NamedRun) -> Option<Time> {
+        if run.paper_view.is_some() {
+            return None;
+        }
         if let Some((at, _)) = self.captions.first() {
             return Some(*at);
         }
@@ -133,11 +147,11 @@ impl Script {
         Some(Time(key_moment.0.saturating_sub(self.speed().span(LEAD_IN_MS).whole_micros())))
     }
 
-    /// The time to use for a static image: that of the middle caption, or the end if there are no captions.
+    /// The time to use for a static image: that of the middle caption or of a paper's figure, or else the end.
     #[must_use]
     pub fn poster_time(&self) -> Time {
         let middle = self.captions.get(self.captions.len() / 2);
-        let time = middle.map_or(self.end, |(at, _)| *at);
+        let time = middle.map(|(at, _)| *at).or(self.paper_moment).unwrap_or(self.end);
         time.max(self.start).min(self.end)
     }
 
@@ -174,6 +188,14 @@ impl Script {
         }
         Ok(())
     }
+}
+
+/// The details that a lesson page selects, if it does.
+fn page_details(run: &NamedRun) -> Option<Details> {
+    if run.show.is_empty() {
+        return None;
+    }
+    Some(Details::for_lesson(|name| run.show.contains(&name)))
 }
 
 /// Parses the first `#: show` line, if there is one. It takes the same names of details as a lesson page.

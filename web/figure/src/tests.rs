@@ -6,7 +6,7 @@ use quorumscope_lab::scenario::{ProtocolName, Run, Scenario, share};
 use quorumscope_lab::view::{Liveness, View};
 use roxmltree::{Document, Node};
 
-use crate::{Error, EventKind, Figure, FrameOptions, Overrides, Panel, Script, Theme, names, scenarios};
+use crate::{Error, EventKind, Figure, FrameOptions, Overrides, Panel, Script, Theme, catalogue, names, scenarios};
 
 const PROPOSAL_STEP: &str = "[[step]]\nat = '700ms'\npropose = { set = { key = 'x', value = '1' } }";
 
@@ -74,8 +74,13 @@ fn show_line_selects_details() {
 
 #[test]
 fn scenarios_and_lesson_pages_load_by_name() {
-    assert_eq!(names().count(), scenarios::embeddable().count());
-    for (name, scenario) in names().zip(scenarios::embeddable()) {
+    for name in catalogue::all_names() {
+        let script = Script::read(&name, &Overrides::default()).expect(&name);
+        assert!(Figure::new(script).is_ok(), "{name}");
+    }
+
+    assert_eq!(names().count(), scenarios::all().count());
+    for (name, scenario) in names().zip(scenarios::all()) {
         let read = |name: &str| Script::read(name, &Overrides::default());
         assert_eq!(read(name).expect(name).scenario.name, scenario.title);
     }
@@ -91,6 +96,42 @@ fn scenarios_and_lesson_pages_load_by_name() {
         assert!(read(lesson.slides.len() + 1).is_err(), "{id}");
     }
     assert_eq!(crate::pages().count(), crate::lessons::all().map(|lesson| lesson.slides.len()).sum::<usize>());
+}
+
+#[test]
+fn catalogue_knows_lessons_and_challenges() {
+    assert!(crate::lessons::BUILT_IN.iter().all(|lesson| catalogue::is_lesson(lesson.id)));
+    assert!(crate::challenges::BUILT_IN.iter().all(|challenge| catalogue::is_challenge(challenge.id)));
+    // The element recommends `lesson=` for these names.
+    for name in catalogue::all_names() {
+        assert_eq!(catalogue::is_lesson(&name), crate::lessons::by_id(&name).is_some(), "{name}");
+    }
+}
+
+#[test]
+fn paper_run_opens_as_its_figure() {
+    for run in &scenarios::papers::PAPER_RUNS {
+        let id = run.scenario.id;
+        let moment = ms(run.scenario.key_moment_ms.into());
+        let figure = prepared_figure(id, moment);
+        let script = figure.script();
+        assert_eq!((script.poster_time(), figure.initial_time()), (moment, moment), "{id}");
+        assert!(run.stages.iter().all(|stage| (script.start..=script.end).contains(&stage.time())), "{id}");
+    }
+
+    let read = |name, seed| Script::read(name, &Overrides { seed, ..Overrides::default() }).expect(name);
+    assert_eq!(read("raft-figure-6", None).panels, [Panel::Logs]);
+    assert_eq!(read("raft-figure-7", None).panels, [Panel::Cluster, Panel::Logs]);
+    assert_eq!(read("pbft-figure-1", None).panels, [Panel::Round]);
+    assert_eq!(read("raft-figure-5", Some(9)).paper_moment, None);
+}
+
+#[test]
+fn narration_keeps_markup_in_values() {
+    let step = "[[step]]\nat = '700ms'\npropose = { set = { key = '*k*', value = '`v`' } }";
+    let mut figure = prepared_figure(step, ms(800));
+    let captions: Vec<String> = (700..800).step_by(5).map(|millis| figure.narration(ms(millis))).collect();
+    assert!(captions.iter().any(|caption| caption.contains("*k*") && caption.contains("`v`")), "{captions:?}");
 }
 
 #[test]

@@ -6,13 +6,13 @@
 use std::sync::Arc;
 
 use quorumscope_figure::challenges::{self, Challenge, Status};
-use quorumscope_figure::{cluster_json, read_time, resolve_alias};
+use quorumscope_figure::{catalogue, cluster_json, read_time};
 use quorumscope_lab::scenario::{Scenario, unknown};
 use yew::prelude::*;
 
 use super::App;
 use crate::document::Document;
-use crate::js::embed::Host;
+use crate::js::embed::{self, Host};
 use crate::lessons::{self, Lesson};
 use crate::link::{self, LinkContent, Route, Target};
 use crate::model::cursor::CursorLocation;
@@ -82,13 +82,11 @@ fn cluster_scenario(host: &Host) -> Result<Scenario, String> {
 /// Returns the run to debug. The option `debugger` is empty, a rule, or the debugger's part of a share link.
 fn debugged_run(source: &str, host: &Host) -> Result<LinkContent, String> {
     let mut content = LinkContent::from_built_in(scenarios::first());
-    if is_file_content(source) {
+    if let Some(name) = catalogue::as_name(source) {
+        content = LinkContent::from_name(name)?;
+    } else if !source.trim().is_empty() {
         let scenario = Scenario::from_toml(source).map_err(|error| error.to_string())?;
         content.scenario = Document::from(scenario).prolonged();
-    } else if let Some(built_in) = scenarios::by_id(resolve_alias(source)) {
-        content = LinkContent::from_built_in(built_in);
-    } else if !source.is_empty() {
-        return Err(unknown("scenario", source, scenarios::all().map(|built_in| built_in.id).collect::<Vec<_>>()));
     }
 
     let paper =
@@ -114,6 +112,7 @@ impl App {
     /// Opens the host's content at its start, or reports why it cannot open.
     pub(super) fn open_embedded(&mut self, context: &Context<Self>, host: &Host) {
         self.model.preferences.is_embedded = true;
+        embed::set_link_base(host.option("base"));
         match self.open_content(context, host) {
             Ok(()) => self.report_to_host(),
             Err(message) => host.fail(&message),

@@ -15,7 +15,7 @@ use crate::model::{Action, Notice};
 use crate::parts::glossary::Glossary;
 use crate::parts::learn::{ListProps, PageProps, list, page};
 use crate::parts::part::memoized;
-use crate::parts::{board, table};
+use crate::parts::{board, rich_text, table};
 use crate::scene::layout::Size;
 use crate::scene::sides::is_weakened;
 use crate::words::{learn as words, regions};
@@ -104,6 +104,11 @@ impl App {
             Panels::Table => self.lesson_table(display, self.picture_size),
             Panels::Picture | Panels::Both => self.render_picture(model.run(), &self.on_action),
         };
+        // A step's caption quotes keys and values, so it is not rich text.
+        let caption = match model.player().step_caption() {
+            Some(text) => html! { { text } },
+            None => rich_text::formatted(screen.caption().unwrap_or_default()),
+        };
         let class = classes!(
             "app",
             "learning",
@@ -123,7 +128,7 @@ impl App {
                     <div class="ring-box">
                         <div class="picture" inert={model.player().views != Views::Ring} ref={self.picture_ref.clone()}>{ picture }</div>
                         <div class="caption">
-                            <p class="hint" aria-live="polite" data-testid="hint">{ model.player().step_caption().as_deref().or(screen.caption()).unwrap_or_default() }</p>
+                            <p class="hint" aria-live="polite" data-testid="hint">{ caption }</p>
                             if !state.listing { { self.notice() } }
                         </div>
                     </div>

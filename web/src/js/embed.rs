@@ -1,6 +1,34 @@
 //! The interface to `wasm/package/element/app/frame.js`, which runs the page inside a `<quorum-scope>` element.
 
+use core::cell::RefCell;
+
+use quorumscope_figure::rich_text;
 use wasm_bindgen::prelude::*;
+use web_sys::Url;
+
+thread_local! {
+    /// The URL of the embedding page. `None` unless this page is embedded.
+    static LINK_BASE: RefCell<Option<String>> = const { RefCell::new(None) };
+}
+
+/// Makes [`resolve_link`] resolve relative URLs against `base`, the URL of the embedding page.
+pub fn set_link_base(base: String) {
+    LINK_BASE.set(Some(base));
+}
+
+/// Returns the `href` for a URL in an author's text. Returns `None` for a relative URL if the embedding page has no
+/// HTTP or HTTPS URL.
+#[must_use]
+pub fn resolve_link(href: &str) -> Option<String> {
+    match LINK_BASE.with_borrow(Clone::clone) {
+        Some(base) if rich_text::is_relative(href) => {
+            let url = Url::new_with_base(href, &base).ok()?;
+            // The base is untrusted, and gives the link its scheme.
+            if matches!(url.protocol().as_str(), "http:" | "https:") { Some(url.href()) } else { None }
+        }
+        Some(_) | None => Some(href.into()),
+    }
+}
 
 #[wasm_bindgen]
 extern "C" {

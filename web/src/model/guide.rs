@@ -5,7 +5,6 @@
 use quorumscope_core::types::Time;
 use quorumscope_lab::presentation::paper::PaperRuleKind;
 
-use super::cursor::to_record_time;
 use super::selection::Views;
 use super::stepper::is_breakpoint_hit;
 use super::{Effect, Laboratory};
@@ -34,7 +33,7 @@ impl Guide {
     /// Returns the guide for a scenario that has the title of a paper's run.
     pub(super) fn for_scenario(scenario: &Document) -> Option<Self> {
         let run = papers::by_title(scenario.name())?;
-        let times = Shared::new(run.stages.iter().map(|stage| to_record_time(stage.time())).collect());
+        let times = Shared::new(run.stages.iter().map(Stage::time).collect());
         Some(Self { run, original_scenario: Document::from(run.scenario.toml).prolonged(), times })
     }
 }
@@ -75,7 +74,7 @@ impl Laboratory {
     #[must_use]
     pub fn current_stage(&self) -> Option<usize> {
         let cursor = &self.player.run().cursor;
-        let index = self.stages().iter().position(|stage| stage.time() == cursor.time)?;
+        let index = self.stages().iter().position(|stage| Micros::from(stage.time()) == cursor.time)?;
 
         // Stepping can stop between two events of the stage's instant.
         let stage_position = cursor.timeline.position_at(to_record_time(cursor.time));
@@ -105,7 +104,7 @@ impl Laboratory {
 
         self.player.stop_playback();
         self.player.select(None);
-        let effects = self.player.seek(stage.time());
+        let effects = self.player.seek(Micros::from(stage.time()));
         if action == GuideAction::Explain(index)
             && let Some((rule, node)) = stage.rule
         {
@@ -128,7 +127,7 @@ impl Laboratory {
 
         let previous_stage = self.stages().get(index.checked_sub(1)?)?;
         let cursor = &self.player.run().cursor;
-        let start = cursor.timeline.position_at(to_record_time(previous_stage.time()));
+        let start = cursor.timeline.position_at(previous_stage.time());
         let is_rejection = |position: &u64| {
             cursor.timeline.record(*position).is_some_and(|record| is_breakpoint_hit(record, Some(rule), Some(node)))
         };
@@ -138,7 +137,7 @@ impl Laboratory {
     /// Limits a frame that would move the cursor to `target`, and pauses if it reaches a stage.
     pub(super) fn pause_at_stage(&mut self, target: Micros) -> Micros {
         let cursor = &self.player.run().cursor;
-        let next_stage_time = self.stages().iter().map(Stage::time).find(|at| *at > cursor.time);
+        let next_stage_time = self.stages().iter().map(|stage| Micros::from(stage.time())).find(|at| *at > cursor.time);
         if let Some(stage_time) = next_stage_time
             && stage_time <= target.min(cursor.known_until)
         {
@@ -191,8 +190,8 @@ mod tests {
                 assert_eq!(selected_rule, stage.rule, "{stage:?}");
 
                 let time = page.model.run().cursor.time;
-                assert!(previous_time < time && time <= stage.time(), "{stage:?}");
-                previous_time = stage.time();
+                assert!(previous_time < time && time <= Micros::from(stage.time()), "{stage:?}");
+                previous_time = Micros::from(stage.time());
             }
         }
     }

@@ -288,7 +288,7 @@ fn playback_keeps_normal_speed_after_last_event() {
 #[test]
 fn scenarios_open_at_key_moment_with_hint() {
     for built_in in
-        scenarios::embeddable().filter(|built_in| built_in.key_moment_ms > 0).step_by(crate::sweep::stride())
+        scenarios::without_papers().filter(|built_in| built_in.key_moment_ms > 0).step_by(crate::sweep::stride())
     {
         let mut page = Page::with_first_scenario();
         page.dispatch(Action::Open { scenario: Document::from(built_in.toml).prolonged(), at: None });

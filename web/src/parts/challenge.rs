@@ -7,7 +7,7 @@ use quorumscope_figure::challenges::{self, Challenge, Move, MoveKind, Status, Tu
 use yew::prelude::*;
 
 use super::click_handler;
-use super::glossary::with_tooltips;
+use super::rich_text::{formatted, prose};
 use crate::js;
 use crate::model::Action;
 use crate::model::challenge::{ChallengeAction, Game, is_solved};
@@ -43,11 +43,6 @@ impl PanelProps {
     }
 }
 
-/// Renders `text` with its glossary terms, and keeps a command such as `x = 1` on one line.
-fn render_prose(text: &str) -> Html {
-    with_tooltips(&text.replace(" = ", "\u{a0}=\u{a0}"))
-}
-
 /// Renders the open challenge: its task, goals, moves, hints and result.
 pub fn panel(props: &PanelProps) -> Html {
     let Game { challenge, attempt, hints, .. } = &props.game;
@@ -74,7 +69,7 @@ pub fn panel(props: &PanelProps) -> Html {
                 <a href={link::LIST} data-testid="all-challenges">{ words::ALL_CHALLENGES }</a>
             </div>
             <h1>{ &file.name }</h1>
-            { for file.task.text.split("\n\n").map(|text| html! { <p class="idea">{ render_prose(text) }</p> }) }
+            { for file.task.text.split("\n\n").map(|text| html! { <p class="idea">{ prose(text) }</p> }) }
             { goal_list(props) }
             if status == Status::Open && !props.is_watching_solution() {
                 { move_buttons(props) }
@@ -87,7 +82,7 @@ pub fn panel(props: &PanelProps) -> Html {
             }
             if *hints > 0 && status != Status::Solved {
                 <ol class="hints" aria-label={words::HINTS} data-testid="hints">
-                    { for file.hints.iter().take(*hints).map(|hint| html! { <li tabindex="-1">{ render_prose(&hint.text) }</li> }) }
+                    { for file.hints.iter().take(*hints).map(|hint| html! { <li tabindex="-1">{ prose(&hint.text) }</li> }) }
                 </ol>
             }
             { result_section(props) }
@@ -124,7 +119,7 @@ fn condition_item(
     html! {
         <li {class}>
             <i aria-hidden="true">{ symbol }</i>
-            <span><span class={prefix_class}>{ prefix }</span>{ render_prose(statement) }</span>
+            <span><span class={prefix_class}>{ prefix }</span>{ prose(statement) }</span>
         </li>
     }
 }
@@ -190,7 +185,7 @@ fn result_section(props: &PanelProps) -> Html {
     if let Some(problem) = problem {
         return html! {
             <div class="result failed" tabindex="-1" data-testid="result">
-                <h2>{ words::FAILED }</h2><p>{ render_prose(&problem) }{ " " }{ words::TRY_AGAIN }</p>
+                <h2>{ words::FAILED }</h2><p>{ prose(&problem) }{ " " }{ words::TRY_AGAIN }</p>
             </div>
         };
     }
@@ -206,7 +201,7 @@ fn result_section(props: &PanelProps) -> Html {
     html! {
         <div class="result" tabindex="-1" data-testid="result">
             <h2>{ heading }</h2>
-            <p>{ render_prose(&file.explanation.text) }if !file.source.is_empty() { { " " }<cite>{ &file.source }</cite> }</p>
+            <p>{ prose(&file.explanation.text) }if !file.source.text.is_empty() { { " " }<cite>{ formatted(&file.source.text) }</cite> }</p>
             <div class="onward">
                 if !props.is_watching_solution() {
                     if let Some(next) = next { <a href={link::fragment(&next, &[])} data-testid="next-challenge">{ words::NEXT }</a> }

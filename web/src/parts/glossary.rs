@@ -16,11 +16,16 @@ const HOVER_DELAY_MS: i32 = 350;
 pub fn with_tooltips(text: &str) -> Html {
     let render_segment = |segment: Segment| match segment {
         Segment::Plain(text) => html! { { text.to_owned() } },
-        Segment::Term(form, term_index) => html! {
-            <span class="word" tabindex="0" role="button" data-keys="" data-stop="words" data-word={term_index.to_string()} aria-describedby={definition_id(term_index)}>{ form.to_owned() }</span>
-        },
+        Segment::Term(form, term_index) => term(form.to_owned(), term_index),
     };
     glossary::segments(text).into_iter().map(render_segment).collect()
+}
+
+/// Renders `text` with the tooltip of the glossary's term `term_index`.
+pub fn term(text: String, term_index: usize) -> Html {
+    html! {
+        <span class="word" tabindex="0" role="button" data-keys="" data-stop="words" data-word={term_index.to_string()} aria-describedby={definition_id(term_index)}>{ text }</span>
+    }
 }
 
 /// The id of the element from which assistive technology reads a term's definition.

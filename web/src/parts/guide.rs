@@ -8,6 +8,7 @@ use crate::link;
 use crate::model::guide::GuideAction;
 use crate::model::{Action, Model};
 use crate::scenarios::papers::{PAPER_RUNS, PaperRun, Stage};
+use crate::scene::motion::Micros;
 use crate::words::guide as words;
 
 /// Renders the stages and the current caption, if the open run is from a paper.
@@ -18,7 +19,7 @@ pub fn stage_bar(model: &Model, narrates: bool, on_action: &Callback<Action>) ->
     let stages = model.laboratory.stages();
     let current_stage = model.laboratory.current_stage();
     let stage_button = |(index, stage): (usize, &'static Stage)| {
-        let is_past = stage.time() <= model.run().cursor.time;
+        let is_past = Micros::from(stage.time()) <= model.run().cursor.time;
         let is_current = current_stage == Some(index);
         html! {
             <button class={classes!(is_past.then_some("past"))} aria-current={is_current.then_some("step")}

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use yew::prelude::*;
 
-use super::glossary::with_tooltips;
 use super::part::memoized;
+use super::rich_text::{button_label, formatted, prose};
 use super::{click_handler, picker};
 use crate::js;
 use crate::lessons::{self, Lesson};
@@ -30,11 +30,6 @@ pub struct PageProps {
     pub on_action: Callback<Action>,
 }
 
-/// Keeps a command such as `x = 1` on one line.
-fn with_unbroken_commands(text: &str) -> String {
-    text.replace(" = ", "\u{a0}=\u{a0}")
-}
-
 /// Renders the open page: its explanation, its question and the run's answer.
 pub fn page(props: &PageProps) -> Html {
     let PageProps { lesson_state, on_action, .. } = props;
@@ -49,10 +44,10 @@ pub fn page(props: &PageProps) -> Html {
         };
         html! {
             <button {class} aria-pressed={(*chosen == Some(index)).to_string()} aria-disabled={(*phase != Phase::AwaitingPrediction).to_string()}
-                data-testid={format!("choice-{index}")} onclick={on_click(LessonAction::Predict(index))}>{ with_unbroken_commands(statement) }</button>
+                data-testid={format!("choice-{index}")} onclick={on_click(LessonAction::Predict(index))}>{ button_label(statement) }</button>
         }
     };
-    let question_label = quorumscope_figure::glossary::plain(&texts.question.text);
+    let question_label = quorumscope_figure::rich_text::plain(&texts.question.text);
     let open_search = {
         let on_action = on_action.clone();
         Callback::from(move |_: MouseEvent| {
@@ -79,17 +74,17 @@ pub fn page(props: &PageProps) -> Html {
             </div>
             <h1>{ &lesson.file.name }</h1>
             <div aria-live="polite">
-                { for texts.text.text.split("\n\n").map(|text| html! { <p class="idea">{ with_tooltips(&with_unbroken_commands(text)) }</p> }) }
-                <p class="ask">{ with_tooltips(&with_unbroken_commands(&texts.question.text)) }</p>
+                { for texts.text.text.split("\n\n").map(|text| html! { <p class="idea">{ prose(text) }</p> }) }
+                <p class="ask">{ prose(&texts.question.text) }</p>
             </div>
             <div class={classes!("choices", has_short_choices.then_some("in-a-row"))} role="group" aria-label={question_label}>
                 { for texts.choices.iter().map(|choice| &choice.statement).enumerate().map(choice_button) }
             </div>
             <div aria-live="polite" data-testid="outcome">
                 if let Phase::Answered(answer) = *phase {
-                    <p class="verdict"><b>{ with_unbroken_commands(&texts.verdict(*chosen, answer)) }</b>
-                        if answer.is_some() { { " " }{ with_tooltips(&with_unbroken_commands(&texts.explanation.text)) } }
-                        if !texts.source.is_empty() { { " " }<cite>{ &texts.source }</cite> }
+                    <p class="verdict"><b>{ prose(&texts.verdict(*chosen, answer)) }</b>
+                        if answer.is_some() { { " " }{ prose(&texts.explanation.text) } }
+                        if !texts.source.text.is_empty() { { " " }<cite>{ formatted(&texts.source.text) }</cite> }
                     </p>
                 }
             </div>

@@ -6,6 +6,7 @@ use yew::prelude::*;
 use super::bar as bar_part;
 use super::custom_run::CustomRunForm;
 use super::glossary::with_tooltips;
+use super::rich_text::formatted;
 use super::steps::{step_list, with_time_links};
 use crate::document::Document;
 use crate::js;
@@ -107,7 +108,7 @@ fn run_description(props: &Props) -> Html {
         None => html! {
             <>
                 <h2>{ words::SCENARIO }</h2><h3>{ &props.name }</h3>
-                <p>{ with_tooltips(props.scenario.about()) }</p>
+                <p>{ formatted(props.scenario.about()) }</p>
                 if props.file.is_none() && props.scenario.about().is_empty() { <p>{ words::CUSTOM_RUN_DESCRIPTION }</p> }
                 { suggestion_list(&words::CUSTOM_RUN_SUGGESTIONS, &props.on_action) }{ step_list(&props.steps, &props.on_action) }
             </>

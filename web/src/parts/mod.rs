@@ -34,6 +34,7 @@ pub mod narration;
 pub mod pair;
 pub mod part;
 pub mod picker;
+pub mod rich_text;
 pub mod rules;
 pub mod stage;
 pub mod step_lane;

@@ -8,7 +8,7 @@ use yew::prelude::*;
 
 use crate::model::Action;
 use crate::parts::click_handler;
-use crate::parts::glossary::with_tooltips;
+use crate::parts::rich_text::formatted;
 use crate::scene::motion::Micros;
 use crate::words::lesson as words;
 
@@ -24,11 +24,11 @@ pub fn step_list(steps: &[StepSummary], on_action: &Callback<Action>) -> Html {
     }
 }
 
-/// Renders a text with clickable times and glossary tooltips.
+/// Renders rich text with clickable times.
 pub fn with_time_links(text: &str, on_action: &Callback<Action>) -> Html {
     let parts = split_at_time_links(text).into_iter().map(|(piece, time)| match time {
         Some(time) => time_link(piece, time, on_action),
-        None => with_tooltips(piece),
+        None => formatted(piece),
     });
     html! { <>{ for parts }</> }
 }

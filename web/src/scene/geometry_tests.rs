@@ -13,7 +13,7 @@ use quorumscope_figure::draw::{lanes, round};
 use quorumscope_figure::lessons::{self, PageDisplay, Panels};
 use quorumscope_figure::scene::route::route;
 use quorumscope_figure::shape::{Bounds, Geometry, Selection, Shape, legibility_faults};
-use quorumscope_figure::{Figure, Overrides, Script, names, pages};
+use quorumscope_figure::{Figure, Overrides, Script, pages, scenarios};
 use quorumscope_lab::presentation::chart::{Chart, Charts};
 use quorumscope_lab::presentation::lanes::Lanes;
 use quorumscope_lab::presentation::timeline::Timeline;
@@ -238,10 +238,15 @@ fn lanes_flaws(
     reports
 }
 
+/// The scenarios of the gallery, and the lesson pages.
+fn audited_names() -> impl Iterator<Item = String> {
+    scenarios::without_papers().map(|scenario| scenario.id.to_owned()).chain(pages())
+}
+
 #[test]
 fn round_and_lane_labels_are_never_obscured() {
     let mut flaws = Vec::new();
-    for name in names().map(String::from).chain(pages()).step_by(sweep::stride()) {
+    for name in audited_names().step_by(sweep::stride()) {
         let script = Script::read(&name, &Overrides::default()).expect(&name);
         let mut run = Run::new(&script.scenario).expect(&name);
         let mut timeline = Timeline::new();
@@ -265,7 +270,7 @@ fn round_and_lane_labels_are_never_obscured() {
 #[test]
 fn cluster_labels_are_never_obscured() {
     let mut flaws = Vec::new();
-    for name in names().map(String::from).chain(pages()).step_by(sweep::stride()) {
+    for name in audited_names().step_by(sweep::stride()) {
         let mut figure = load_figure(&name);
         let script = figure.script().clone();
         let display = lesson_display(&name);

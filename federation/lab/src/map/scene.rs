@@ -6,6 +6,7 @@ use quorumscope_federation::cluster::Agent;
 use quorumscope_federation::detector::Phi;
 use quorumscope_federation::node::Group;
 use quorumscope_federation::types::{AgentId, NodeKind};
+use quorumscope_lesson::markup::plain;
 use serde::Serialize;
 
 use crate::agents::script::Zones;
@@ -33,23 +34,24 @@ pub struct Setup<'a> {
     #[serde(rename = "without")]
     pub(crate) disabled_rules: Vec<&'static str>,
     pub(crate) expectations: Vec<String>,
-    pub(crate) questions: Vec<Question<'a>>,
+    pub(crate) questions: Vec<Question>,
 }
 
+/// A lesson page. The map shows its texts without their markup.
 #[derive(Debug, Serialize)]
-pub(crate) struct Question<'a> {
+pub(crate) struct Question {
     #[serde(rename = "at")]
     asked_at_ms: u32,
     /// The last time at which a choice can come true.
     #[serde(rename = "by")]
     deadline_ms: u32,
-    text: &'a str,
+    text: String,
     #[serde(rename = "ask")]
-    prompt: &'a str,
-    choices: Vec<&'a str>,
+    prompt: String,
+    choices: Vec<String>,
     #[serde(rename = "why")]
-    explanation: &'a str,
-    source: &'a str,
+    explanation: String,
+    source: String,
     /// The verdict texts, indexed by the correct answer and then by the prediction. The last index of each means
     /// "none".
     verdicts: Vec<Vec<String>>,
@@ -135,7 +137,7 @@ pub(crate) fn start_time_ms(scenario: &Scenario) -> u32 {
 
 fn verdict_table(page: &quorumscope_lesson::Page) -> Vec<Vec<String>> {
     let choices = || (0..page.choices.len()).map(Some).chain([None]);
-    choices().map(|answer| choices().map(|chosen| page.verdict(chosen, answer)).collect()).collect()
+    choices().map(|answer| choices().map(|chosen| plain(&page.verdict(chosen, answer))).collect()).collect()
 }
 
 fn zone_numbers(zones: &Zones) -> Vec<u32> {
@@ -147,11 +149,11 @@ impl<'a> Setup<'a> {
         let questions = scenario.questions.iter().map(|question| Question {
             asked_at_ms: millis(question.at),
             deadline_ms: question.choices.iter().map(|choice| millis(choice.by)).max().unwrap_or_default(),
-            text: &question.page.text.text,
-            prompt: &question.page.question.text,
-            choices: question.page.choices.iter().map(|choice| choice.statement.as_str()).collect(),
-            explanation: &question.page.explanation.text,
-            source: &question.page.source,
+            text: plain(&question.page.text.text),
+            prompt: plain(&question.page.question.text),
+            choices: question.page.choices.iter().map(|choice| plain(&choice.statement)).collect(),
+            explanation: plain(&question.page.explanation.text),
+            source: plain(&question.page.source.text),
             verdicts: verdict_table(&question.page),
         });
         Self {

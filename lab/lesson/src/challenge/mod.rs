@@ -53,7 +53,7 @@ pub struct Challenge {
     /// The explanation that follows a solution.
     pub explanation: SpannedString,
     /// A citation for the explanation. May be empty.
-    pub source: String,
+    pub source: SpannedString,
     /// The source text of the file.
     pub text: String,
     /// The byte ranges of the keys `solution` and `wrong` with their values.
@@ -146,6 +146,13 @@ impl SourceFile for Challenge {
 }
 
 impl Challenge {
+    /// Iterates over the prose, which may have [`markup`](crate::markup), with its byte offsets.
+    pub fn texts(&self) -> impl Iterator<Item = (&str, usize)> {
+        let strings = [&self.task, &self.explanation, &self.source].into_iter().chain(&self.hints);
+        let statements = self.goals.iter().chain(&self.keep).map(|condition| (&*condition.statement, condition.offset));
+        strings.map(|string| (&*string.text, string.offset)).chain(statements)
+    }
+
     /// Returns whether `text` looks like a challenge rather than a lesson or a plain scenario.
     #[must_use]
     pub fn is_challenge(text: &str) -> bool {

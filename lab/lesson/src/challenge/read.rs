@@ -103,7 +103,7 @@ impl Challenge {
             solution: optional_strings(file.get("solution"))?,
             wrong: bounded_items(file.get("wrong"))?.into_iter().map(read_attempt).collect::<ParseResult<_>>()?,
             explanation: require("why", "the explanation of the solution")?.string()?,
-            source: file.optional_string("source")?.unwrap_or_default().text,
+            source: file.optional_string("source")?.unwrap_or_default(),
             text: text.into(),
             answers: answers.map(|(key, value)| key.span().start..value.span().end).collect(),
             layer: Layer::from_table(text, table, &[&CHALLENGE_KEYS[..], &["source"]].concat()),

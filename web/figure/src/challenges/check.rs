@@ -1,12 +1,13 @@
 //! Checks a challenge against its own attempts.
 //!
 //! The start must be as the file describes it, and the solution must solve the challenge. Doing nothing must not, and
-//! neither may any attempt in `wrong`.
+//! neither may any attempt in `wrong`. Each link in its text must have an allowed URL.
 
 use quorumscope_lesson::{Error, SourceFile as _, SpannedString};
 
 use super::attempt::Playthrough;
 use super::{Attempt, Challenge, Move, Status};
+use crate::rich_text;
 
 impl Challenge {
     /// Runs the file's attempts, and returns the problems that they reveal.
@@ -19,6 +20,11 @@ impl Challenge {
         };
 
         let mut problems = Vec::new();
+        for (text, offset) in file.texts() {
+            for message in rich_text::link_problems(text) {
+                problems.push(file.error(offset, message));
+            }
+        }
         for (condition, unmet_reason) in file.given.iter().zip(&empty_attempt.given) {
             if let Some(reason) = unmet_reason {
                 problems.push(file.error(condition.offset, format!("this does not hold at the start: {reason}")));
@@ -64,7 +70,7 @@ impl Challenge {
             Status::Broken(index) => (self.file.keep.get(index), "does not hold"),
             Status::Open | Status::OutOfMoves => (self.file.goals.get(turn.goals_reached), "is not reached"),
         };
-        let statement = condition.map_or("", |condition| &condition.statement);
+        let statement = rich_text::plain(condition.map_or("", |condition| &condition.statement));
         format!("not solved: \"{statement}\" {problem} ({})", turn.detail)
     }
 

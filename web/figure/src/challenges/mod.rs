@@ -26,8 +26,8 @@ use quorumscope_lesson::{Error, Script, SourceFile as _, SpannedString};
 pub use attempt::{Attempt, MoveError, Status, Turn};
 pub use controls::MessageName;
 
-use crate::Panel;
 use crate::lessons::{PageDisplay, Panels};
+use crate::{Panel, rich_text};
 
 /// The end of a challenge's scenario. The latest start and the longest attempt fit into it.
 const SCENARIO_END: &str = "600s";
@@ -198,7 +198,7 @@ impl Challenge {
         }
 
         for text in [&file.task, &file.explanation].into_iter().chain(&file.hints) {
-            if let Some(name) = crate::glossary::unknown(&text.text).first() {
+            if let Some(name) = rich_text::parse(&text.text).unknown_terms.first() {
                 let message = format!("the glossary has no term \"{name}\"; remove its brackets");
                 return Err(file.error(text.offset, message));
             }
@@ -266,12 +266,12 @@ impl Challenge {
         small_sort::distinct(self.resolved_kinds.iter().flat_map(|kind| kind.selectable.iter().copied()))
     }
 
-    /// Returns the move's label, such as `Crash n1, n2`. An ellipsis stands for an empty selection.
+    /// Returns the move's plain label, such as `Crash n1, n2`. An ellipsis stands for an empty selection.
     #[must_use]
     pub fn label(&self, played: &Move) -> String {
         let nodes = if played.nodes.is_empty() { "…".into() } else { node_names(&played.nodes).join(", ") };
-        let label =
-            self.file.moves.get(played.kind).map(|kind| kind.label.replace("$nodes", &nodes)).unwrap_or_default();
+        let template = self.file.moves.get(played.kind).map_or("", |kind| &kind.label);
+        let label = rich_text::plain(template).replace("$nodes", &nodes);
         match played.message {
             Some(message) => format!("{label} {}→{}", message.from, message.to),
             None => label,

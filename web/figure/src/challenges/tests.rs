@@ -283,3 +283,14 @@ fn write_lost_at_a_crashed_node_is_a_conflict() {
     assert!(has_banner);
     assert_eq!(conflict.side_of(NodeId(1)).map(|side| side.label.as_str()), Some("x=1"));
 }
+
+#[test]
+fn check_accepts_outside_facts_and_reports_script_urls() {
+    let file = &built_in("elect-n5").file;
+    let problems = |text: &str| {
+        let edited = file.text.replacen(&file.hints[0].text, text, 1);
+        Challenge::read(&edited).expect(text).check()
+    };
+    assert_eq!(problems("On 2 November 2020, [a switch](https://a.org) broke `[[page]]` for 6 minutes."), []);
+    assert!(matches!(&problems("[a](javascript:b)")[..], [problem] if problem.message.contains("is not allowed")));
+}

@@ -51,7 +51,7 @@ use quorumscope_lab::presentation::chart::Chart;
 use quorumscope_lab::presentation::lanes::Lanes;
 use quorumscope_lab::scenario::unknown;
 use quorumscope_lab::view::View;
-use strum::EnumString;
+use strum::{EnumString, IntoStaticStr};
 
 pub(crate) use film::{FRAME_MS, Film};
 pub(crate) use ring::RingInputs;
@@ -67,7 +67,7 @@ use crate::shape::colour::{BACKGROUND, LINE};
 use crate::shape::{Layer, Shape, fill, stroke};
 
 /// A section of a figure.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, EnumString)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, EnumString, IntoStaticStr)]
 #[strum(serialize_all = "kebab-case")]
 pub enum Panel {
     /// The nodes, with the messages between them.

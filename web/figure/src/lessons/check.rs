@@ -1,18 +1,20 @@
 //! Checks the text of each lesson page against its run.
 //!
 //! A choice must come true, and not before the page begins. Each event must occur before the page stops, so that the
-//! learner can have seen it. Each name and number in the text must occur in an event or in the answer. The answer
-//! must stay true as the run plays on, because the learner can play on too. A page that asks about a passing state
-//! limits that with `holds_until`.
+//! learner can have seen it. The answer must stay true as the run plays on, because the learner can play on too. A page
+//! that asks about a passing state limits that with `holds_until`.
+//!
+//! Each node, term, index and time that the text attributes to the run must occur in an event or in the answer. Other
+//! numbers may be facts from outside the run. A built-in lesson has no such facts, so all its numbers must occur.
 
 use quorumscope_core::record::{Body, Record};
 use quorumscope_core::types::{Time, TimeDelta};
 use quorumscope_lab::presentation::{explanation, narrate};
-use quorumscope_lab::scenario::{Expect, ExpectationResult, ProtocolName, Run, Scenario, When};
+use quorumscope_lab::scenario::{Expect, ExpectationResult, ProtocolName, Run, Scenario, When, parse_duration};
 
 use super::{Error, Lesson, Page, Slide, read_time};
-use crate::MAX_RECORDS;
 use crate::glossary::plain;
+use crate::{MAX_RECORDS, rich_text};
 
 /// How long the check plays on after a page stops. It covers retries and several elections or view changes at the
 /// default timeouts.
@@ -84,14 +86,29 @@ impl Lesson {
 
         let mut report = |offset: usize, message: String| check.problems.push(self.file.error(offset, message));
 
+        for (text, offset) in page.texts() {
+            for message in rich_text::link_problems(text) {
+                report(offset, message);
+            }
+        }
+
         match answer {
             None => report(page.question.offset, "none of the choices becomes true".into()),
             Some(answer) if run.expectations().get(answer).and_then(time_when_met) < Some(slide.start) => {
                 report(page.choices[answer].offset, "this choice is already true before the page begins".into());
             }
             Some(answer) => {
-                for word in page.unverified_words(answer) {
-                    report(word.offset, format!("no event of this page names \"{}\"; add one that does", word.text));
+                let unverified = match self.number {
+                    Some(_) => page.unverified_words(answer),
+                    None => page.unverified_claims(answer, &|time| slide.has_moment(page, answer, time)),
+                };
+                for word in unverified {
+                    let message = format!(
+                        "no event of this page names \"{}\"; add one that does, or put a fact from outside the run in \
+                         backticks",
+                        word.text
+                    );
+                    report(word.offset, message);
                 }
             }
         }
@@ -145,6 +162,17 @@ impl Lesson {
 }
 
 impl Slide {
+    /// Returns whether `time`, such as `1.5s`, is that of the page's start, a step, an event or choice `answer`.
+    fn has_moment(&self, page: &Page, answer: usize, time: &str) -> bool {
+        let parse = |text: &str| parse_duration(text).ok().map(|since_start| Time(since_start.0));
+        let Some(time) = parse(time) else { return false };
+        let mut claims = self.claims.iter().skip(page.choices.len()).chain(self.claims.get(answer));
+        time == self.start
+            || self.scenario.steps.iter().any(|step| step.at == time)
+            || page.events.iter().any(|event| event.at.as_ref().and_then(|at| parse(&at.text)) == Some(time))
+            || claims.any(|claim| matches!(claim.when, When::At(at) | When::By(at) if at == time))
+    }
+
     /// Plays the run on from `end`. Returns the first sampled instant at which choice `answer` is false, and why.
     fn first_contradiction(&self, answer: usize, end: Time) -> Option<(Time, String)> {
         let last_time = self.holds_until.unwrap_or(end + EXTRA_PLAY_TIME).min(self.scenario.until);

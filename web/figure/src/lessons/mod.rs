@@ -13,14 +13,14 @@ mod tests;
 use std::sync::{Arc, OnceLock};
 
 use quorumscope_core::types::Time;
-use quorumscope_lab::scenario::{Expect, Scenario, When, parse_duration, unknown};
+use quorumscope_lab::scenario::{Expect, Scenario, When, parse_duration};
 pub use quorumscope_lesson::{Error, Lesson as File, MAX_BYTES, Page, earliest_choice};
 use quorumscope_lesson::{Script, SpannedString};
 
 pub use check::PageCheck;
 pub use show::{PageDisplay, Panels};
 
-use crate::scenarios;
+use crate::{catalogue, rich_text};
 
 /// The end of a page's run. It leaves time to continue manually in the laboratory.
 const RUN_END: Time = Time(600_000_000);
@@ -84,9 +84,10 @@ pub fn all() -> impl Iterator<Item = Arc<Lesson>> {
     (0..BUILT_IN.len()).filter_map(nth)
 }
 
-/// The built-in lesson of this id.
+/// The built-in lesson of this id or alias.
 #[must_use]
-pub fn by_id(id: &str) -> Option<Arc<Lesson>> {
+pub fn by_id(name: &str) -> Option<Arc<Lesson>> {
+    let id = catalogue::resolve_alias(name);
     nth(BUILT_IN.iter().position(|entry| entry.id == id)?)
 }
 
@@ -149,9 +150,8 @@ impl Lesson {
 }
 
 /// Returns the text of a built-in scenario, extended to `RUN_END` because a page may continue after its end.
-fn built_in_scenario(id: &str) -> Result<String, String> {
-    let valid_ids = || scenarios::all().map(|entry| entry.id).collect::<Vec<_>>();
-    let entry = scenarios::by_id(id).ok_or_else(|| unknown("scenario", id, valid_ids()))?;
+fn built_in_scenario(name: &str) -> Result<String, String> {
+    let entry = catalogue::find(name).map_err(|error| error.message)?;
     let mut text = String::new();
     for line in entry.toml.lines() {
         text.push_str(if line.starts_with("until = ") { "until = \"600s\"" } else { line });
@@ -233,7 +233,7 @@ fn read_slide(file: &File, page: &Page) -> Result<Slide, Error> {
     }
 
     for value in [&page.text, &page.question, &page.explanation] {
-        if let Some(name) = crate::glossary::unknown(&value.text).first() {
+        if let Some(name) = rich_text::parse(&value.text).unknown_terms.first() {
             return Err(file.error(value.offset, format!("the glossary has no term \"{name}\"; remove its brackets")));
         }
     }

@@ -115,6 +115,37 @@ fn check_rejects_claims_that_run_contradicts() {
     }
 }
 
+#[test]
+fn only_custom_lessons_may_state_outside_facts() {
+    let with_text = |text: &str| example().replace("is about to crash.", text);
+    let outage = with_text("failed on 2 November 2020, at 14:43, for 6 minutes. Here it crashes at 0.1 s.");
+    assert_eq!(problem_messages(&outage), [""; 0]);
+    let built_in = Lesson { number: Some(0), ..Lesson::read(&outage).expect("it is a lesson") };
+    assert!(built_in.check().flat_map(|page| page.problems).any(|problem| problem.message.contains("\"2020\"")));
+
+    for (text, word) in [("crashes at 150 ms.", "\"150ms\""), ("leads [[term]] 9.", "\"9\"")] {
+        assert!(problem_messages(&with_text(text)).concat().contains(word), "{text}");
+    }
+}
+
+#[test]
+fn check_reports_script_url_in_any_text() {
+    for text in ["is about to crash.", "What happens", "The others wait", "has crashed.", "majority.", "Raft paper"] {
+        let messages = problem_messages(&example().replace(text, "[a](javascript:b)"));
+        assert!(matches!(&messages[..], [problem] if problem.contains("is not allowed")), "{text}: {messages:?}");
+    }
+}
+
+#[test]
+fn lesson_builds_on_any_built_in_name() {
+    for name in catalogue::all_names() {
+        let choice = "{ say = 'a', at = '1s', leaders = 1 }";
+        let page = format!("at = '1ms'\ntext = 'a'\nask = 'b'\nwhy = 'c'\nchoices = [{choice}, {choice}]");
+        let lesson = Lesson::read(&format!("name = 'a'\nscenario = '{name}'\n[[page]]\n{page}"));
+        assert!(lesson.is_ok(), "{name}: {lesson:?}");
+    }
+}
+
 /// The example, with further steps after n2 has taken over.
 fn example_with_steps(steps: &str) -> String {
     example().replace("timeout = \"n2\" }", &format!("timeout = \"n2\" }}, {steps}"))

@@ -314,13 +314,25 @@ fn lecture_option_combines_with_every_link() {
     }
 }
 
+/// The element's debugger opens names through the same function as these links.
+#[test]
+fn every_built_in_name_is_a_link() {
+    for name in quorumscope_figure::catalogue::all_names() {
+        let content = link::linked_run(&link::scenario_fragment(&name)).expect(&name);
+        let figure = quorumscope_figure::Script::read(&name, &Default::default()).expect(&name);
+        assert_eq!(content.scenario.parsed().expect(&name).steps, figure.scenario.steps, "{name}");
+        let has_description = crate::scenarios::by_name(content.scenario.name()).is_some();
+        assert_eq!(has_description, !name.contains('/'), "{name}");
+    }
+}
+
 #[test]
 fn invalid_link_shows_one_reason_and_keeps_run() {
     let mut tab = Tab::load(&tiny_link());
     for (fragment, reason) in [
         ("#nowhere", notice::UNKNOWN_ADDRESS),
         ("#nowhere&lecture", notice::UNKNOWN_ADDRESS),
-        ("#scenario=none&loud", notice::UNKNOWN_ADDRESS),
+        ("#scenario=thre&loud", "no scenario is named \"thre\"; did you mean \"three\"?"),
         ("#scenario=three&loud", notice::UNKNOWN_OPTION),
         ("#learn&challenges", notice::UNKNOWN_OPTION),
         ("#challenges&rule=vote.grant", notice::UNKNOWN_OPTION),

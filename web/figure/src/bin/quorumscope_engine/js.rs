@@ -2,12 +2,16 @@
 //!
 //! This file only converts values; [`quorumscope_figure::Figure`] documents the methods. Times are in milliseconds.
 //! Errors are `Error` objects with a `code` (`scenario`, `option` or `command`) and, if known, a `line`.
-//! `unknownScenario` is true if no built-in scenario has the requested name.
+//! `unknownScenario` is true if no built-in scenario has the requested name. `isLesson` and `isChallenge` then say
+//! whether a built-in lesson or challenge has it.
 
 use js_sys::{Array, Object, Reflect};
 use quorumscope_core::types::{ClientId, NodeId, Time};
+use quorumscope_figure::rich_text::{self, Span};
 use quorumscope_figure::scene::{motion::Pace, ring};
-use quorumscope_figure::{Error, Event, EventKind, FrameOptions, Overrides, Panel, Script, Theme, read_time};
+use quorumscope_figure::{
+    Error, Event, EventKind, FrameOptions, Overrides, Panel, Script, Theme, catalogue, read_time,
+};
 use quorumscope_lab::presentation::state::replay_node_state;
 use quorumscope_lab::presentation::view_model::RingStyle;
 use quorumscope_lab::scenario::ScenarioErrorKind;
@@ -25,23 +29,38 @@ impl Figure {
     /// Creates a figure from TOML or a scenario name. `options` is `{protocol, nodes, seed, start, end}`, all optional
     /// strings.
     #[wasm_bindgen(constructor)]
-    pub fn new(source: &str, options: &JsValue) -> Result<Figure, ThrownError> {
-        let script = Script::read(source, &read_options(options)?)?;
-        Ok(Self { inner: quorumscope_figure::Figure::new(script)? })
+    pub fn new(source: &str, options: &JsValue) -> Result<Figure, JsValue> {
+        let create = || quorumscope_figure::Figure::new(Script::read(source, &read_options(options)?)?);
+        match create() {
+            Ok(inner) => Ok(Self { inner }),
+            Err(Error::Scenario(error)) if error.kind == ScenarioErrorKind::UnknownScenario => {
+                let name = source.trim();
+                let fields = [
+                    ("unknownScenario", true.into()),
+                    ("isLesson", catalogue::is_lesson(name).into()),
+                    ("isChallenge", catalogue::is_challenge(name).into()),
+                ];
+                Err(with_fields(ThrownError(error.into()).into(), &fields))
+            }
+            Err(error) => Err(ThrownError(error).into()),
+        }
     }
 
-    /// Returns the figure's metadata: `{name, about, protocol, nodes, start, end, poster}`.
+    /// Returns the figure's metadata: `{name, about, protocol, nodes, start, end, poster, panels}`. `panels` has the
+    /// names of the default panels, separated by spaces.
     pub fn info(&self) -> JsValue {
         let script @ Script { scenario, .. } = self.inner.script();
         let nodes: Array = scenario.nodes.iter().map(|node| JsValue::from(node.to_string())).collect();
+        let panels: Vec<&str> = script.panels.iter().map(<&str>::from).collect();
         js_object(&[
             ("name", scenario.name.as_str().into()),
-            ("about", quorumscope_figure::glossary::plain(&scenario.about).into()),
+            ("about", rich_text::plain(&scenario.about).into()),
             ("protocol", scenario.protocol.name().into()),
             ("nodes", nodes.into()),
             ("start", to_millis(script.start).into()),
             ("end", to_millis(script.end).into()),
             ("poster", to_millis(script.poster_time()).into()),
+            ("panels", panels.join(" ").into()),
         ])
     }
 
@@ -90,7 +109,8 @@ impl Figure {
         Ok(ring::nodes(view, &layout).iter().map(node_object).collect())
     }
 
-    /// Returns the captions and all events so far except commits, as `[{at, kind, caption}]` sorted by time.
+    /// Returns the captions and all events so far except commits, as `[{at, kind, caption}]` sorted by time. Only
+    /// the kind `caption` is rich text, for `spans`. The others quote users' data, and are plain text.
     pub fn marks(&self) -> Array {
         let events = self.inner.events().iter().filter(|event| !matches!(event.kind, EventKind::Commit(..)));
         let mut marks: Vec<_> = events.map(|event| (event.at, kind_name(event), event.text.as_str())).collect();
@@ -180,6 +200,23 @@ pub fn names() -> Array {
     quorumscope_figure::names().map(JsValue::from).collect()
 }
 
+/// Parses an author's caption into `[{text, code?, strong?, emphasis?, href?}]`. A flag is `true` or absent. `href` is
+/// an `http`, `https` or `mailto` URL, or a relative one. Neither `text` nor `href` is escaped for HTML.
+#[wasm_bindgen]
+pub fn spans(text: &str) -> Array {
+    let flag = |is_set: bool| if is_set { JsValue::TRUE } else { JsValue::UNDEFINED };
+    let span_object = |span: Span| {
+        js_object(&[
+            ("text", span.text.into()),
+            ("code", flag(span.code)),
+            ("strong", flag(span.strong)),
+            ("emphasis", flag(span.emphasis)),
+            ("href", span.href.into()),
+        ])
+    };
+    rich_text::spans(text).into_iter().map(span_object).collect()
+}
+
 /// Wraps an error so that it can be thrown as a JavaScript exception.
 pub struct ThrownError(Error);
 
@@ -196,9 +233,7 @@ impl From<ThrownError> for JsValue {
             Error::Option(_) => ("option", None),
             Error::Command(_) => ("command", None),
         };
-        let is_unknown =
-            matches!(&error, Error::Scenario(error) if matches!(error.kind, ScenarioErrorKind::UnknownScenario));
-        let fields = [("code", code.into()), ("line", line.into()), ("unknownScenario", is_unknown.into())];
+        let fields = [("code", code.into()), ("line", line.into())];
         with_fields(js_sys::Error::new(&error.to_string()).into(), &fields)
     }
 }

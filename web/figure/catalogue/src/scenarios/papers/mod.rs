@@ -1,14 +1,13 @@
 //! The runs that the Raft paper (extended version) and the PBFT paper show or describe.
 //!
-//! Each is a built-in scenario with captioned stages. The page and the command line have them. The figure engine does
-//! not, to keep its download small.
+//! Each is a built-in scenario with captioned stages. Only the page shows the stages. The figure engine omits them,
+//! to keep its download small.
 
-use quorumscope_core::types::NodeId;
+use quorumscope_core::types::{NodeId, Time};
 use quorumscope_lab::presentation::paper::PaperRule;
 use quorumscope_lab::protocols::ProtocolName;
 
 use super::BuiltInScenario;
-use crate::scene::motion::Micros;
 
 mod runs;
 #[cfg(test)]
@@ -48,10 +47,10 @@ pub struct Stage {
 }
 
 impl Stage {
-    /// The time in microseconds.
+    /// The time of the stage.
     #[must_use]
-    pub fn time(&self) -> Micros {
-        Micros::from_millis(f64::from(self.at_ms))
+    pub fn time(&self) -> Time {
+        Time(u64::from(self.at_ms) * 1_000)
     }
 }
 

@@ -1,7 +1,6 @@
 //! Compares the runs with the papers' figures.
 
 use quorumscope_core::record::Command;
-use quorumscope_core::types::Time;
 use quorumscope_lab::presentation::view_model;
 use quorumscope_lab::scenario::{Run, Scenario};
 use quorumscope_lab::view::NodeView;
@@ -16,7 +15,7 @@ fn start_run(id: &str) -> Run {
 fn run_to_stage(id: &str, label: &str) -> Run {
     let stage = by_id(id).expect(id).stages.iter().find(|stage| stage.label == label).expect(label);
     let mut run = start_run(id);
-    run.run_until(Time(u64::from(stage.at_ms) * 1_000));
+    run.run_until(stage.time());
     run
 }
 
@@ -38,7 +37,7 @@ fn runs_meet_their_expectations() {
         run.run_to_end();
         assert!(run.succeeded(), "{}: {:?} {:#?}", scenario.id, run.error(), run.expectations());
         assert!(stages.is_sorted_by_key(|stage| stage.at_ms), "{}", scenario.id);
-        assert!(stages.iter().all(|stage| stage.time() <= Micros::from(run.until())), "{}", scenario.id);
+        assert!(stages.iter().all(|stage| stage.time() <= run.until()), "{}", scenario.id);
     }
 }
 

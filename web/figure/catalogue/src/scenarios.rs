@@ -52,7 +52,7 @@ pub static CLASSICS: [BuiltInScenario; 8] = [
             "There is no leader yet. Press play: whose election timeout expires first?",
             "Crash the leader. How long do the others take to notice?",
         ],
-        include_str!("../scenarios/first-election.toml"),
+        include_str!("../../scenarios/first-election.toml"),
     ),
     built_in(
         "log-replication",
@@ -63,7 +63,7 @@ pub static CLASSICS: [BuiltInScenario; 8] = [
             "A client is about to write x = 1. How many nodes have stored it when it is committed?",
             "At [900 ms] a third follower crashes. What happens to x = 3?",
         ],
-        include_str!("../scenarios/log-replication.toml"),
+        include_str!("../../scenarios/log-replication.toml"),
     ),
     built_in(
         "split-vote",
@@ -71,7 +71,7 @@ pub static CLASSICS: [BuiltInScenario; 8] = [
         "A split vote|tie|random timeout|livelock",
         0,
         &["Two nodes request votes at once. What breaks the tie?", "Try other seeds: who wins the next term?"],
-        include_str!("../../../scenarios/split-vote.toml"),
+        include_str!("../../../../scenarios/split-vote.toml"),
     ),
     built_in(
         "cut-off-leader",
@@ -82,7 +82,7 @@ pub static CLASSICS: [BuiltInScenario; 8] = [
             "A partition is about to isolate the leader. How long does it believe that it still leads?",
             "At [1.7 s] the network heals. What happens to x = 2?",
         ],
-        include_str!("../scenarios/cut-off-leader.toml"),
+        include_str!("../../scenarios/cut-off-leader.toml"),
     ),
     built_in(
         "stale-read",
@@ -92,7 +92,7 @@ pub static CLASSICS: [BuiltInScenario; 8] = [
         &[
             "The old leader is cut off and does not know it. Select it and read x: which read mode returns a stale value?",
         ],
-        include_str!("../scenarios/stale-read.toml"),
+        include_str!("../../scenarios/stale-read.toml"),
     ),
     built_in(
         "snapshot",
@@ -100,7 +100,7 @@ pub static CLASSICS: [BuiltInScenario; 8] = [
         "A node comes back after the log is gone|log compaction|InstallSnapshot",
         4_000,
         &["n3 is about to restart, but the entries that it needs have been compacted. What does the leader send?"],
-        include_str!("../../../scenarios/snapshot.toml"),
+        include_str!("../../../../scenarios/snapshot.toml"),
     ),
     built_in(
         "pbft-two-faced-primary",
@@ -111,7 +111,7 @@ pub static CLASSICS: [BuiltInScenario; 8] = [
             "The primary is about to propose Ann's booking to n2 and n3, and Bob's to n4. Which one gets a quorum?",
             "Select n1 later: what evidence is there against it?",
         ],
-        include_str!("../../../scenarios/pbft-two-faced-primary.toml"),
+        include_str!("../../../../scenarios/pbft-two-faced-primary.toml"),
     ),
     built_in(
         "paxos-single-decree",
@@ -122,21 +122,21 @@ pub static CLASSICS: [BuiltInScenario; 8] = [
             "A client is about to send x = 1 to n1. What does each acceptor store in each phase?",
             "Crash n1 before the value is chosen, then make n2 time out. What do the promises report?",
         ],
-        include_str!("../../../scenarios/paxos-single-decree.toml"),
+        include_str!("../../../../scenarios/paxos-single-decree.toml"),
     ),
 ];
 
 /// Iterates over all built-in scenarios.
 pub fn all() -> impl Iterator<Item = &'static BuiltInScenario> {
-    embeddable().chain(papers::PAPER_RUNS.iter().map(|run| &run.scenario))
+    without_papers().chain(papers::PAPER_RUNS.iter().map(|run| &run.scenario))
 }
 
-/// Iterates over the scenarios that the figure engine knows by name: all but the [`papers`]' runs.
-pub fn embeddable() -> impl Iterator<Item = &'static BuiltInScenario> {
+/// Iterates over all built-in scenarios but the [`papers`]' runs.
+pub fn without_papers() -> impl Iterator<Item = &'static BuiltInScenario> {
     CLASSICS.iter().chain(&OTHERS)
 }
 
-/// Looks up a scenario by id.
+/// Returns the metadata of the scenario with this id. For a name from a user, call [`find`](crate::find) first.
 #[must_use]
 pub fn by_id(id: &str) -> Option<&'static BuiltInScenario> {
     all().find(|entry| entry.id == id)

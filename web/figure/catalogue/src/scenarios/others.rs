@@ -14,7 +14,7 @@ pub static OTHERS: [BuiltInScenario; 36] = [
             "Select a voter to see why it granted its vote.",
             "Restart the old leader. What are its role and term now?",
         ],
-        include_str!("../../scenarios/leader-lost.toml"),
+        include_str!("../../../scenarios/leader-lost.toml"),
     ),
     built_in(
         "three",
@@ -25,7 +25,7 @@ pub static OTHERS: [BuiltInScenario; 36] = [
             "One follower is about to crash, but x = 1 is still committed. What changes when the second one crashes?",
             "Restart one of them: x = 2 is committed after all.",
         ],
-        include_str!("../../scenarios/three.toml"),
+        include_str!("../../../scenarios/three.toml"),
     ),
     built_in(
         "check-quorum",
@@ -36,7 +36,7 @@ pub static OTHERS: [BuiltInScenario; 36] = [
             "The leader and one follower are about to be cut off. Who stops leading, and when?",
             "Select the old leader: when did a quorum last respond to it?",
         ],
-        include_str!("../../../../scenarios/check-quorum.toml"),
+        include_str!("../../../../../scenarios/check-quorum.toml"),
     ),
     built_in(
         "one-way-cut",
@@ -47,7 +47,7 @@ pub static OTHERS: [BuiltInScenario; 36] = [
             "One follower is about to stop receiving messages, but it can still send. Does it disrupt the leader?",
             "In the cluster view, select the red link: which direction is cut?",
         ],
-        include_str!("../../../../scenarios/one-way-cut.toml"),
+        include_str!("../../../../../scenarios/one-way-cut.toml"),
     ),
     built_in(
         "lossy",
@@ -58,7 +58,7 @@ pub static OTHERS: [BuiltInScenario; 36] = [
             "A client is about to write x = 1. Follow a lost AppendEntries (✕): how does the leader find out?",
             "Try other seeds: the same settings give a different history.",
         ],
-        include_str!("../../scenarios/lossy.toml"),
+        include_str!("../../../scenarios/lossy.toml"),
     ),
     built_in(
         "members",
@@ -69,7 +69,7 @@ pub static OTHERS: [BuiltInScenario; 36] = [
             "Two learners are about to replace two voters. During the change, decisions need both an old and a new majority.",
             "Select the leader and request your own change under “Change members in one step”.",
         ],
-        include_str!("../../../../scenarios/members.toml"),
+        include_str!("../../../../../scenarios/members.toml"),
     ),
     built_in(
         "transfer",
@@ -80,7 +80,7 @@ pub static OTHERS: [BuiltInScenario; 36] = [
             "A leadership transfer is about to start. Follow TimeoutNow: the target requests votes immediately, without waiting for a timeout.",
             "Select a follower and, under More, transfer leadership to it.",
         ],
-        include_str!("../../../../scenarios/transfer.toml"),
+        include_str!("../../../../../scenarios/transfer.toml"),
     ),
     built_in(
         "reads",
@@ -91,7 +91,7 @@ pub static OTHERS: [BuiltInScenario; 36] = [
             "Three reads run in turn. Compare their latency and the number of messages.",
             "Try a stale read at the cut-off leader after the others have written.",
         ],
-        include_str!("../../../../scenarios/reads.toml"),
+        include_str!("../../../../../scenarios/reads.toml"),
     ),
     built_in(
         "observers",
@@ -102,7 +102,7 @@ pub static OTHERS: [BuiltInScenario; 36] = [
             "A client is about to read x at the observer n4. The response waits for a heartbeat round of the leader.",
             "Partition off the leader with both observers. Why is that not a quorum?",
         ],
-        include_str!("../../../../scenarios/observers.toml"),
+        include_str!("../../../../../scenarios/observers.toml"),
     ),
     built_in(
         "zones",
@@ -114,7 +114,7 @@ pub static OTHERS: [BuiltInScenario; 36] = [
             "At [3.6 s] n3 crashes. Who replicates to n4 and n5 after that?",
             "At [5 s] a client reads at n4. What does the response wait for?",
         ],
-        include_str!("../../../../scenarios/zones.toml"),
+        include_str!("../../../../../scenarios/zones.toml"),
     ),
     built_in(
         "leader-zones",
@@ -125,7 +125,7 @@ pub static OTHERS: [BuiltInScenario; 36] = [
             "n5 wins the first election, because voting ignores zones. How long does it lead, and who succeeds it?",
             "At [4 s] n1 and n2 crash. Watch n3 take over, then transfer leadership back once n2 has returned.",
         ],
-        include_str!("../../../../scenarios/leader-zones.toml"),
+        include_str!("../../../../../scenarios/leader-zones.toml"),
     ),
     built_in(
         "wide-area",
@@ -136,7 +136,7 @@ pub static OTHERS: [BuiltInScenario; 36] = [
             "A client is about to write x = 1. How many times does a message cross an ocean before the client gets a response?",
             "Select the first crown on the timeline: how long did it take to elect a leader?",
         ],
-        include_str!("../../../../scenarios/wide-area.toml"),
+        include_str!("../../../../../scenarios/wide-area.toml"),
     ),
     built_in(
         "edge",
@@ -147,7 +147,7 @@ pub static OTHERS: [BuiltInScenario; 36] = [
             "n4 subscribes to the keys under cart. Which commands does it receive, and what does its log hold for the others?",
             "At [2.5 s] a client reads cart/2 and then user at n4. Why is one read rejected?",
         ],
-        include_str!("../../../../scenarios/edge.toml"),
+        include_str!("../../../../../scenarios/edge.toml"),
     ),
     built_in(
         "fast-path",
@@ -158,7 +158,7 @@ pub static OTHERS: [BuiltInScenario; 36] = [
             "The leader is about to be cut off, but still acknowledges a relaxed command. What is the client told, and what happens to the command?",
             "Heal the links earlier. Can the command be saved?",
         ],
-        include_str!("../../../../scenarios/fast-path.toml"),
+        include_str!("../../../../../scenarios/fast-path.toml"),
     ),
     built_in(
         "unknown-outcome",
@@ -166,7 +166,7 @@ pub static OTHERS: [BuiltInScenario; 36] = [
         "Nobody can tell whether it happened|client timeout|indeterminate",
         1_000,
         &["Follow the two writes: only one reaches the log, but both outcomes are “unknown”."],
-        include_str!("../../../../scenarios/unknown-outcome.toml"),
+        include_str!("../../../../../scenarios/unknown-outcome.toml"),
     ),
     built_in(
         "overload",
@@ -174,7 +174,7 @@ pub static OTHERS: [BuiltInScenario; 36] = [
         "A leader takes no more than it may hold|backpressure|queue full",
         1_000,
         &["Three commands reach a leader that cannot commit them. See what each client was told."],
-        include_str!("../../../../scenarios/overload.toml"),
+        include_str!("../../../../../scenarios/overload.toml"),
     ),
     built_in(
         "window",
@@ -182,7 +182,7 @@ pub static OTHERS: [BuiltInScenario; 36] = [
         "The window holds entries back|backpressure|slow follower",
         1_300,
         &["Select the leader: its follower table shows what it holds back from n3."],
-        include_str!("../../../../scenarios/window.toml"),
+        include_str!("../../../../../scenarios/window.toml"),
     ),
     built_in(
         "ttl",
@@ -190,7 +190,7 @@ pub static OTHERS: [BuiltInScenario; 36] = [
         "A value expires by log time|TTL|clock",
         1_600,
         &["Select a node and open its state: x expires at the same entry on every node, regardless of n3's clock."],
-        include_str!("../../../../scenarios/ttl.toml"),
+        include_str!("../../../../../scenarios/ttl.toml"),
     ),
     built_in(
         "workflow",
@@ -201,7 +201,7 @@ pub static OTHERS: [BuiltInScenario; 36] = [
             "An update is retried, then a different one is sent with the same version. What is each client told?",
             "In the Inspector, send “update case c1 v5 done”, then the same with v6. Which one succeeds?",
         ],
-        include_str!("../../../../scenarios/workflow.toml"),
+        include_str!("../../../../../scenarios/workflow.toml"),
     ),
     built_in(
         "cluster-state",
@@ -212,7 +212,7 @@ pub static OTHERS: [BuiltInScenario; 36] = [
             "The controller of epoch 1 is about to kill an agent, but epoch 2 has begun. What response does it get?",
             "In the Inspector, send “epoch 1 leave node a” at the end. Why is it rejected?",
         ],
-        include_str!("../../../../scenarios/cluster-state.toml"),
+        include_str!("../../../../../scenarios/cluster-state.toml"),
     ),
     built_in(
         "pbft-normal-case",
@@ -223,7 +223,7 @@ pub static OTHERS: [BuiltInScenario; 36] = [
             "A client is about to send x = 1. How many rounds of votes come before the replies?",
             "Crash one backup before [300 ms]. Does y = 2 still get its quorums?",
         ],
-        include_str!("../../scenarios/pbft-normal-case.toml"),
+        include_str!("../../../scenarios/pbft-normal-case.toml"),
     ),
     built_in(
         "pbft-silent-primary",
@@ -234,7 +234,7 @@ pub static OTHERS: [BuiltInScenario; 36] = [
             "The primary is about to crash, and the next request has to wait. Who starts the view change, and who leads the next view?",
             "Crash n2 as well, before [4 s]. What still works with two of four replicas?",
         ],
-        include_str!("../../../../scenarios/pbft-silent-primary.toml"),
+        include_str!("../../../../../scenarios/pbft-silent-primary.toml"),
     ),
     built_in(
         "pbft-two-liars",
@@ -245,7 +245,7 @@ pub static OTHERS: [BuiltInScenario; 36] = [
             "One coin is about to be spent twice. Jump to the red triangle: what have n3 and n4 committed at the same sequence number?",
             "Ann and Bob each need two matching replies. Which replicas send them?",
         ],
-        include_str!("../../../../scenarios/pbft-two-liars.toml"),
+        include_str!("../../../../../scenarios/pbft-two-liars.toml"),
     ),
     built_in(
         "pbft-state-transfer",
@@ -253,7 +253,7 @@ pub static OTHERS: [BuiltInScenario; 36] = [
         "PBFT: a replica gets a proven state|checkpoint|catch up|byzantine",
         4_000,
         &["n4 is about to return. Follow the state chunks: which hash must they match, and who signed it?"],
-        include_str!("../../../../scenarios/pbft-state-transfer.toml"),
+        include_str!("../../../../../scenarios/pbft-state-transfer.toml"),
     ),
     built_in(
         "pbft-members",
@@ -264,7 +264,7 @@ pub static OTHERS: [BuiltInScenario; 36] = [
             "n5 will replace n4 as a voter. Jump to the flag ⚑, then select n5 and n4 to see why.",
             "Select n4, restart it, and as the operator make it a voter instead of n1.",
         ],
-        include_str!("../../../../scenarios/pbft-members.toml"),
+        include_str!("../../../../../scenarios/pbft-members.toml"),
     ),
     built_in(
         "pbft-replaces-convicted",
@@ -275,7 +275,7 @@ pub static OTHERS: [BuiltInScenario; 36] = [
             "n1 is about to start lying. Select it: how does it lie, and what is the evidence?",
             "Jump to the flag ⚑. What is n1's role from then on, and who replaces it?",
         ],
-        include_str!("../../../../scenarios/pbft-replaces-convicted.toml"),
+        include_str!("../../../../../scenarios/pbft-replaces-convicted.toml"),
     ),
     built_in(
         "hotstuff-chain",
@@ -286,7 +286,7 @@ pub static OTHERS: [BuiltInScenario; 36] = [
             "A client is about to send x = 1. How many blocks follow its block before it is committed?",
             "Step forward to the last blocks. Why are they empty?",
         ],
-        include_str!("../../scenarios/hotstuff-chain.toml"),
+        include_str!("../../../scenarios/hotstuff-chain.toml"),
     ),
     built_in(
         "hotstuff-silent-leader",
@@ -297,7 +297,7 @@ pub static OTHERS: [BuiltInScenario; 36] = [
             "n3 is about to crash, but still gets its turns as leader. What do the others send in n3's views?",
             "Follow one request. How many blocks until it is committed?",
         ],
-        include_str!("../../../../scenarios/hotstuff-silent-leader.toml"),
+        include_str!("../../../../../scenarios/hotstuff-silent-leader.toml"),
     ),
     built_in(
         "hotstuff-members",
@@ -307,7 +307,7 @@ pub static OTHERS: [BuiltInScenario; 36] = [
         &[
             "n5 will replace n4 as a voter. Look at the blocks before the flag ⚑: why are the last two, empty ones needed?",
         ],
-        include_str!("../../../../scenarios/hotstuff-members.toml"),
+        include_str!("../../../../../scenarios/hotstuff-members.toml"),
     ),
     built_in(
         "hybrid-under-attack",
@@ -318,7 +318,7 @@ pub static OTHERS: [BuiltInScenario; 36] = [
             "The leader is about to start lying. What raises the threat level?",
             "Jump to the first ⇄ on the timeline. How many rounds of votes does a request need before and after it?",
         ],
-        include_str!("../../../../scenarios/hybrid-under-attack.toml"),
+        include_str!("../../../../../scenarios/hybrid-under-attack.toml"),
     ),
     built_in(
         "hybrid-convicted",
@@ -329,7 +329,7 @@ pub static OTHERS: [BuiltInScenario; 36] = [
             "Jump to the first ⇄ and continue until n1 is convicted. What was proven, and who knows?",
             "Jump to ↩. Whose turn would it have been to lead, and who leads?",
         ],
-        include_str!("../../../../scenarios/hybrid-convicted.toml"),
+        include_str!("../../../../../scenarios/hybrid-convicted.toml"),
     ),
     built_in(
         "hybrid-members",
@@ -340,7 +340,7 @@ pub static OTHERS: [BuiltInScenario; 36] = [
             "n1 is convicted, and n5 will replace it. Does n1 still vote?",
             "Jump to ↩ and then to the flag ⚑. What is n1's role from then on?",
         ],
-        include_str!("../../../../scenarios/hybrid-members.toml"),
+        include_str!("../../../../../scenarios/hybrid-members.toml"),
     ),
     built_in(
         "paxos-stable-leader",
@@ -351,7 +351,7 @@ pub static OTHERS: [BuiltInScenario; 36] = [
             "n1 has finished phase 1. Which messages does a command need now?",
             "Crash n1. What does the next leader send first?",
         ],
-        include_str!("../../../../scenarios/paxos-stable-leader.toml"),
+        include_str!("../../../../../scenarios/paxos-stable-leader.toml"),
     ),
     built_in(
         "paxos-duelling-proposers",
@@ -362,7 +362,7 @@ pub static OTHERS: [BuiltInScenario; 36] = [
             "n1 and n3 start ballots in turn. Watch the promises: why does no Accept succeed?",
             "Select a rejection and read its reason.",
         ],
-        include_str!("../../scenarios/paxos-duel.toml"),
+        include_str!("../../../scenarios/paxos-duel.toml"),
     ),
     built_in(
         "paxos-chosen-unknown",
@@ -373,7 +373,7 @@ pub static OTHERS: [BuiltInScenario; 36] = [
             "Watch instance 2: it is chosen just before n1 crashes. How does n5 find the value?",
             "Crash n2 as well. Does x survive?",
         ],
-        include_str!("../../../../scenarios/paxos-chosen-unknown.toml"),
+        include_str!("../../../../../scenarios/paxos-chosen-unknown.toml"),
     ),
     built_in(
         "paxos-members",
@@ -384,6 +384,6 @@ pub static OTHERS: [BuiltInScenario; 36] = [
             "n4 and n5 are about to replace n1 and n2. Which instance do they decide first?",
             "Select n1 afterwards: why did it stop leading?",
         ],
-        include_str!("../../../../scenarios/paxos-members.toml"),
+        include_str!("../../../../../scenarios/paxos-members.toml"),
     ),
 ];

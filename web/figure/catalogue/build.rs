@@ -1,5 +1,4 @@
-//! Generates the table of lesson pages and their scenarios for `named`, so that the engine does not embed the lesson
-//! texts. Also keeps the linker's relocations, which `xtask/split` needs to split the engine's data.
+//! Generates the tables of lesson pages and of challenge ids, so that a lookup by name does not embed their texts.
 
 use std::error::Error;
 use std::fmt::Write as _;
@@ -9,31 +8,36 @@ use std::{env, fs};
 use quorumscope_lesson::Lesson;
 
 /// The directories of the built-in scenarios. A scenario's id is its file stem.
-const SCENARIO_DIRECTORIES: [&str; 2] = ["scenarios", "../../scenarios"];
+const SCENARIO_DIRECTORIES: [&str; 2] = ["../scenarios", "../../../scenarios"];
 
 fn main() -> Result<(), Box<dyn Error>> {
     println!("cargo::rerun-if-changed=build.rs");
-    println!("cargo::rerun-if-changed=lessons");
-    if env::var("CARGO_CFG_TARGET_FAMILY").is_ok_and(|family| family == "wasm") {
-        println!("cargo::rustc-link-arg-bin=quorumscope_engine=--emit-relocs");
-    }
+    let output_dir = PathBuf::from(env::var("OUT_DIR")?);
 
+    let mut rows = String::new();
+    for file in toml_files("../lessons")? {
+        rows += &page_rows(&file).map_err(|error| format!("{}: {error}", file.display()))?;
+    }
+    fs::write(output_dir.join("pages.rs"), format!("&[{rows}]"))?;
+
+    let challenge_files = toml_files("../challenges")?;
+    let challenge_ids: Vec<_> = challenge_files.iter().filter_map(|file| file.file_stem()?.to_str()).collect();
+    fs::write(output_dir.join("challenges.rs"), format!("&{challenge_ids:?}"))?;
+    Ok(())
+}
+
+/// Returns the TOML files in `dir`, sorted.
+fn toml_files(dir: &str) -> Result<Vec<PathBuf>, Box<dyn Error>> {
+    println!("cargo::rerun-if-changed={dir}");
     let mut files = Vec::new();
-    for entry in fs::read_dir("lessons")? {
+    for entry in fs::read_dir(dir)? {
         let path = entry?.path();
         if path.extension().is_some_and(|extension| extension == "toml") {
             files.push(path);
         }
     }
     files.sort();
-
-    let mut rows = String::new();
-    for file in &files {
-        rows += &page_rows(file).map_err(|error| format!("{}: {error}", file.display()))?;
-    }
-    let output = PathBuf::from(env::var("OUT_DIR")?).join("pages.rs");
-    fs::write(output, format!("&[{rows}]"))?;
-    Ok(())
+    Ok(files)
 }
 
 fn read_scenario(id: &str) -> Result<String, String> {
@@ -62,7 +66,7 @@ fn page_rows(file: &Path) -> Result<String, Box<dyn Error>> {
         let end = page.until.as_ref().map_or("", |until| &until.text);
         writeln!(
             rows,
-            "NamedRun {{ id: {id:?}, page: {number}, toml: {toml:?}, at_ms: 0, time_range: [{start:?}, {end:?}], show: &{show:?} }},"
+            "NamedRun {{ id: {id:?}, page: Some({number}), toml: {toml:?}, paper_view: None, key_moment_ms: 0, time_range: [{start:?}, {end:?}], show: &{show:?} }},"
         )?;
     }
     Ok(rows)
