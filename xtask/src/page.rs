@@ -156,10 +156,8 @@ fn stage_laboratory(modules: &Path, build: Build, out: &Path) -> Result<PathBuf>
     let staging = if out == paths::dist() { paths::root().join("target/page.new") } else { out.with_extension("new") };
     paths::create_empty_dir(&staging)?;
     copy_static(&staging, |file| !is_page(file))?;
-    let mut index = fs::read_to_string(web.join("index.html"))?;
-    for picture in ["wide.svg", "phone.svg"] {
-        index = index.replace(&format!("{{{picture}}}"), &fs::read_to_string(web.join("still").join(picture))?);
-    }
+    let still = fs::read_to_string(web.join("still.html"))?;
+    let index = fs::read_to_string(web.join("index.html"))?.replace("{still.html}", &still);
     fs::write(staging.join("index.html"), index)?;
     // The page fetches a rule's witness scenario if its own search finds no failing run.
     paths::copy_files(&paths::root().join("scenarios/witness"), &staging.join("laboratory/witness"), |_| true)?;

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use quorumscope_core::types::Time;
 use quorumscope_figure::challenges::{self, Challenge};
 use quorumscope_figure::lessons::{self, Lesson};
-use quorumscope_figure::{Error, Figure, MAX_RECORDS, Overrides, Script, is_blank};
+use quorumscope_figure::{Error, Figure, MAX_RECORDS, Overrides, Script, is_blank, rich_text};
 use quorumscope_lab::scenario::{Run, Scenario};
 
 use super::options::{Kind, Options, parse_time};
@@ -180,6 +180,9 @@ fn find_problems(figure: &mut Figure, overrides: &Overrides) -> Result<Vec<Strin
             "the figure reaches its limit of {MAX_RECORDS} records at {reached_ms} ms; use longer timers, fewer \
              operations or an earlier end"
         ));
+    }
+    for text in script.captions.iter().map(|(_, text)| text).chain([&script.scenario.about]) {
+        problems.extend(rich_text::link_problems(text));
     }
     if let Some((at, _)) = script.captions.iter().find(|(at, _)| *at > end && overrides.end.is_none()) {
         problems.push(format!("the caption at {} ms comes after the end of the run", report::millis(*at)));

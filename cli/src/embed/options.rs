@@ -1,7 +1,7 @@
 //! Validates the options of a figure as the element does (`wasm/package/element/options.js`).
 
 use quorumscope_core::types::Time;
-use quorumscope_figure::{FrameOptions, Overrides, Panel, read_time};
+use quorumscope_figure::{Overrides, Panel, read_time};
 use quorumscope_lab::scenario::unknown;
 
 use super::html::Attributes;
@@ -98,12 +98,8 @@ impl Options {
     /// The panels that the option `name` lists, if it lists any.
     pub fn panels(&self, name: &str) -> Result<Option<Vec<Panel>>, String> {
         let panels: Result<Vec<Panel>, _> = self.list(name).map(Panel::named).collect();
-        Ok(Some(panels.map_err(|error| error.to_string())?).filter(|panels| !panels.is_empty()))
-    }
-
-    /// The panels of a wide figure.
-    pub fn wide_panels(&self) -> Result<Vec<Panel>, String> {
-        Ok(self.panels("panels")?.unwrap_or(FrameOptions::default().panels))
+        let panels = panels.map_err(|error| error.to_string())?;
+        Ok(if panels.is_empty() { None } else { Some(panels) })
     }
 
     pub fn overrides(&self) -> Result<Overrides, String> {

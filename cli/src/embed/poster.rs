@@ -5,6 +5,7 @@
 //! because Markdown puts an element into a paragraph, and no inline styles, which a site's policy may forbid.
 
 use quorumscope_core::types::Time;
+use quorumscope_figure::rich_text::spans;
 use quorumscope_figure::{Figure, FrameOptions, Panel, Script, Theme, stylesheet};
 use serde_json::json;
 
@@ -68,9 +69,12 @@ pub fn of_figure(figure: &mut Figure, options: &Options) -> Result<String, Strin
     let is_opening = options.get("autoplay").is_none() && (options.get("start").is_none() || control.is_some());
     let at = if is_opening { preview_time(figure) } else { figure.script().start };
 
-    let panels = options.wide_panels()?;
+    let chosen_panels = options.panels("panels")?;
+    // The element's height must not depend on its scenario.
+    let sized_panels = chosen_panels.clone().unwrap_or(vec![Panel::Cluster]);
+    let panel_height = FrameOptions { panels: sized_panels, ..FrameOptions::default() }.size().height;
+    let panels = chosen_panels.unwrap_or_else(|| figure.script().panels.clone());
     let narrow_panels = options.panels("narrow-panels")?.unwrap_or_else(|| panels.clone());
-    let panel_height = FrameOptions { panels: panels.clone(), ..FrameOptions::default() }.size().height;
     let height = options.height()?.unwrap_or((panel_height + CONTROLS_HEIGHT).max(300.0));
     let rows = if control.is_some() { CONTROLLED_ROWS } else { PLAIN_ROWS };
     let mut poster = Poster {
@@ -165,9 +169,22 @@ fn caption(figure: &mut Figure, at: Time, is_opening: bool) -> String {
     format!("<span>{text}</span>")
 }
 
-/// Renders an author's text.
+/// Renders an author's text. The parser has checked each link's URL.
 fn rich_text(text: &str) -> String {
-    escape(&quorumscope_figure::glossary::plain(text))
+    let mut markup = String::new();
+    for span in spans(text) {
+        let mut part = escape(&span.text);
+        for (tag, applies) in [("code", span.code), ("em", span.emphasis), ("strong", span.strong)] {
+            if applies {
+                part = format!("<{tag}>{part}</{tag}>");
+            }
+        }
+        if let Some(href) = span.href {
+            part = format!("<a href=\"{}\" target=\"_blank\" rel=\"noopener noreferrer\">{part}</a>", escape(&href));
+        }
+        markup += &part;
+    }
+    markup
 }
 
 impl Poster {

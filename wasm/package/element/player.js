@@ -470,7 +470,7 @@ export class Player {
   }
 
   #panels() {
-    return listOf(this.#host.panels).join(" ") || "ring";
+    return listOf(this.#host.panels).join(" ") || this.#info.panels;
   }
 
   #visiblePanels() {

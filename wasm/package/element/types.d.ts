@@ -84,6 +84,8 @@ export interface FigureInfo {
   start: number;
   end: number;
   poster: number;
+  /** The default panels, separated by spaces. */
+  panels: string;
   control?: Control;
 }
 

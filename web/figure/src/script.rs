@@ -4,6 +4,7 @@
 //! comment line such as `#: 600ms The network splits.`, so the text remains a valid scenario. A line such as
 //! `#: show roles values` selects the details of the cluster panel. `control` and `outcome` parse the other `#:` lines.
 
+use quorumscope_catalogue::{self as catalogue, NamedRun};
 use quorumscope_core::types::Time;
 use quorumscope_lab::scenario::{self, Expect, MAX_DOCUMENT_BYTES, Scenario, ScenarioError, parse_duration};
 use toml::de::DeTable;
@@ -12,7 +13,7 @@ use crate::control::{Control, line_error};
 use crate::draw::cluster::Details;
 use crate::outcome::{self, DEFAULT_FACTS, Fact};
 use crate::speed::{Speed, latency};
-use crate::{Error, first_screen, named};
+use crate::{Error, Panel, first_screen};
 
 /// The minimum length of the underlying run. It leaves time to continue interactively, in the figure or the web app.
 const MIN_RUN_LENGTH: Time = Time(600_000_000);
@@ -54,7 +55,7 @@ pub struct Overrides {
 pub struct Script {
     /// The scenario. Its expectations are removed, because a figure does not show them.
     pub scenario: Scenario,
-    /// The captions, sorted by time.
+    /// The captions, sorted by time. They are [rich text](crate::rich_text).
     pub captions: Vec<(Time, String)>,
     /// The start of playback.
     pub start: Time,
@@ -62,6 +63,10 @@ pub struct Script {
     pub end: Time,
     /// The optional elements to show in the cluster panel.
     pub details: Details,
+    /// The panels to show if the author chooses none: those of a paper's figure, or else the cluster.
+    pub panels: Vec<Panel>,
+    /// The time of the state that a paper's figure shows. `None` for any other run, and after an override changes it.
+    pub paper_moment: Option<Time>,
     /// The slider or switch, at the value of this script.
     pub control: Option<Control>,
     /// The facts to report at the end. Empty if the figure reports no outcome.
@@ -134,6 +139,13 @@ impl Script {
     /// # Errors
     /// As for [`read`](Self::read).
     pub fn read_embedded(source: &str, options: &Overrides) -> Result<Self, Error> {
+        let name = source.trim();
+        let exercises = [("lesson", catalogue::is_lesson(name)), ("challenge", catalogue::is_challenge(name))];
+        if let Some((option, _)) = exercises.iter().find(|(_, has_name)| *has_name)
+            && catalogue::find(name).is_err()
+        {
+            return Err(Error::Option(format!("{name} is a {option}, not a scenario; write {option}=\"{name}\"")));
+        }
         if !is_blank(source) {
             return Self::read(source, options);
         }
@@ -146,7 +158,18 @@ impl Script {
     pub fn still(scenario: Scenario, details: Details, at: Time) -> Self {
         let details = Details { disks: false, controls: false, tools: false, ..details };
         let written = (Vec::new(), scenario.until);
-        Self { scenario, details, captions: Vec::new(), start: at, end: at, control: None, facts: Vec::new(), written }
+        Self {
+            scenario,
+            details,
+            captions: Vec::new(),
+            start: at,
+            end: at,
+            panels: vec![Panel::Cluster],
+            paper_moment: None,
+            control: None,
+            facts: Vec::new(),
+            written,
+        }
     }
 
     /// The scenario with its own end and its expectations.
@@ -157,29 +180,33 @@ impl Script {
     }
 
     fn read_without_control(source: &str, options: &Overrides) -> Result<Self, Error> {
-        let trimmed_source = source.trim();
-        let is_name = !trimmed_source.is_empty() && !trimmed_source.contains(['=', '#', '[', '\n']);
-        let named_run = if is_name { Some(named::find(trimmed_source)?) } else { None };
-        let text = match named_run {
-            Some(run) => run.source(),
-            None => source.into(),
-        };
+        let named_run = catalogue::as_name(source).map(catalogue::find).transpose()?;
+        let text = named_run.map_or(source, |run| run.toml);
+        let paper_view = named_run.and_then(|run| run.paper_view);
 
-        let (mut scenario, has_until) = parse_with_overrides(&text, options)?;
+        let (mut scenario, has_until) = parse_with_overrides(text, options)?;
         let until = scenario.until;
         let written = (core::mem::take(&mut scenario.expect), until);
         scenario.until = until.max(MIN_RUN_LENGTH);
 
-        let chosen_details = read_details(&text)?.or(named_run.and_then(named::NamedRun::details)).unwrap_or_default();
-        let facts = outcome::read_facts(&text)?;
-        let mut script = Self { facts, written, ..Self::still(scenario, chosen_details, Time(0)) };
+        let chosen_details = read_details(text)?.or(named_run.and_then(page_details)).unwrap_or_default();
+        let panels = match paper_view {
+            Some("both") => vec![Panel::Cluster, Panel::Logs],
+            Some(view) => vec![Panel::named(view)?],
+            None => vec![Panel::Cluster],
+        };
+        let facts = outcome::read_facts(text)?;
+        let mut script = Self { panels, facts, written, ..Self::still(scenario, chosen_details, Time(0)) };
         // Built-in captions are only accurate for the original protocol, node count and seed.
         let is_overridden = options.protocol.is_some() || options.nodes.is_some() || options.seed.is_some();
         if named_run.is_none() || !is_overridden {
-            script.read_captions(&text)?;
+            script.read_captions(text)?;
+        }
+        if paper_view.is_some() && !is_overridden {
+            script.paper_moment = named_run.and_then(NamedRun::key_moment);
         }
 
-        let [page_start, page_end] = named_run.map(named::NamedRun::time_range).unwrap_or_default();
+        let [page_start, page_end] = named_run.map(NamedRun::time_range).unwrap_or_default();
         let default_start = page_start.or_else(|| script.lead_in_time(named_run?)).unwrap_or_default();
         script.start = match (options.start, options.end) {
             (Some(start), _) => start,
@@ -188,7 +215,7 @@ impl Script {
         };
 
         let has_waiting_step = script.scenario.steps.iter().any(|step| step.wait.is_some());
-        let needs_whole_run = has_waiting_step || (has_until && !is_name);
+        let needs_whole_run = has_waiting_step || paper_view.is_some() || (has_until && named_run.is_none());
         let plays_whole_run = needs_whole_run && script.start < until && until <= MAX_DEFAULT_END;
         script.end = match (options.end, page_end) {
             (Some(end), _) => end,
@@ -207,8 +234,12 @@ impl Script {
         Ok(script)
     }
 
-    /// The time at which a built-in run starts to play: its first caption, or shortly before its key moment.
-    fn lead_in_time(&self, run: &named::NamedRun) -> Option<Time> {
+    /// The time at which a built-in run starts to play: its first caption, or shortly before its key moment. A paper's
+    /// run plays from time 0, because all of it leads up to the figure.
+    fn lead_in_time(&self, run: &NamedRun) -> Option<Time> {
+        if run.paper_view.is_some() {
+            return None;
+        }
         if let Some((at, _)) = self.captions.first() {
             return Some(*at);
         }
@@ -216,11 +247,11 @@ impl Script {
         Some(Time(key_moment.0.saturating_sub(self.speed().span(LEAD_IN_MS).whole_micros())))
     }
 
-    /// The time to use for a static image: that of the middle caption, or the end if there are no captions.
+    /// The time to use for a static image: that of the middle caption or of a paper's figure, or else the end.
     #[must_use]
     pub fn poster_time(&self) -> Time {
         let middle = self.captions.get(self.captions.len() / 2);
-        let time = middle.map_or(self.end, |(at, _)| *at);
+        let time = middle.map(|(at, _)| *at).or(self.paper_moment).unwrap_or(self.end);
         time.max(self.start).min(self.end)
     }
 
@@ -257,6 +288,14 @@ impl Script {
         }
         Ok(())
     }
+}
+
+/// The details that a lesson page selects, if it does.
+fn page_details(run: &NamedRun) -> Option<Details> {
+    if run.show.is_empty() {
+        return None;
+    }
+    Some(Details::for_lesson(|name| run.show.contains(&name)))
 }
 
 /// Parses the first `#: show` line, if there is one. It takes the same names of details as a lesson page.

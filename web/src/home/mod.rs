@@ -105,9 +105,9 @@ pub fn render_controls(ControlsProps { view, committed, on_action }: &ControlsPr
     });
     let is_safe = view.violations.is_empty();
     // A disabled button would lose the focus, so the buttons that cannot act right now only say so.
-    let fault_button = |fault: Fault, test_id: &'static str, label: &str| {
+    let fault_button = |fault: Fault, action: &'static str, label: &str| {
         html! {
-            <button class={(fault == Fault::CrashLeader && is_safe).then_some("primary")} data-testid={test_id} aria-disabled={fault.commands(view).is_none().to_string()}
+            <button class={(fault == Fault::CrashLeader && is_safe).then_some("primary")} data-action={action} data-testid={action} aria-disabled={fault.commands(view).is_none().to_string()}
                 onclick={click_handler(on_action, Action::Home(HomeAction::Inject(fault)))}>{ label }</button>
         }
     };
@@ -119,7 +119,7 @@ pub fn render_controls(ControlsProps { view, committed, on_action }: &ControlsPr
                 { fault_button(Fault::LeaveBehind, "leave-behind", words::LEAVE_BEHIND) }
                 if view.is_bft() { { fault_button(Fault::AddByzantine, "lie", &words::lie_label(view)) } }
                 { fault_button(Fault::RestartAll, "restart-all", words::RESTART) }
-                <button class={(!is_safe).then_some("primary")} data-testid="start-over"
+                <button class={(!is_safe).then_some("primary")} data-action="start-over" data-testid="start-over"
                     onclick={click_handler(on_action, Action::Home(HomeAction::Start(view.protocol_name())))}>{ words::START_OVER }</button>
                 <p>{ if js::matches_media("(hover: none)") { words::TAP_HINT } else { words::CLICK_HINT } }</p>
             </div>

@@ -7,7 +7,7 @@ use quorumscope_core::types::NodeId;
 use quorumscope_figure::draw::cluster::{ClusterPicture, Highlights};
 use quorumscope_figure::draw::still_image;
 use quorumscope_figure::shape::{Shape, legibility_faults};
-use quorumscope_figure::{FrameOptions, Theme};
+use quorumscope_figure::{FrameOptions, Theme, stylesheet};
 use quorumscope_lab::presentation::narration::Caption;
 use quorumscope_lab::presentation::view_model::{self, LogSlot};
 use quorumscope_lab::scenario::Scenario;
@@ -376,25 +376,43 @@ fn opening_logs_hold_a_write_of_each_client() {
     }
 }
 
-/// `index.html` shows these pictures while the module loads. `BLESS=1` redraws them.
+/// The pictures that `index.html` shows while the module loads: the container query that selects each, and its size.
+///
+/// The layout depends on the shape of the window, so each covers a range of shapes. The last match wins.
+const STILLS: [(&str, f64, f64); 12] = [
+    ("(width > 0)", 820.0, 776.0),
+    ("(aspect-ratio > 1.2)", 724.0, 544.0),
+    ("(aspect-ratio > 1.45)", 1022.0, 645.0),
+    ("(aspect-ratio > 1.7)", 1400.0, 736.0),
+    ("(height < 500px)", 640.0, 440.0),
+    ("(height < 500px) and (aspect-ratio > 1.7)", 909.0, 480.0),
+    ("(aspect-ratio > 2.15)", 970.0, 412.0),
+    ("(height < 300px)", 544.0, 226.0),
+    ("(width < 500px)", 412.0, 480.0),
+    ("(width < 500px) and (height < 445px)", 390.0, 404.0),
+    ("(width < 500px) and (height < 372px)", 390.0, 340.0),
+    ("(width < 375px) and (height < 372px)", 360.0, 340.0),
+];
+
+/// `BLESS=1` redraws the pictures.
 #[test]
 fn still_images_are_up_to_date() {
-    for (file, size) in [("wide.svg", PICTURE_SIZES[0]), ("phone.svg", PICTURE_SIZES[2])] {
-        let options = FrameOptions {
-            width: size.width,
-            height: Some(size.height),
-            theme: Theme::Auto,
-            ..FrameOptions::default()
-        };
-        let svg = still_image(
-            draw_picture(&open_home_page(RAFT), size),
-            &options,
-            "A Raft cluster of five servers, and two clients",
+    let page = open_home_page(RAFT);
+    let mut css =
+        stylesheet() + "\n:host { container-type: size; }\nsvg { display: none; width: 100%; height: 100%; }\n";
+    let mut pictures = String::new();
+    for (number, (query, width, height)) in (1..).zip(STILLS) {
+        css += &format!(
+            "@container {query} {{ svg:nth-of-type(n) {{ display: none; }} svg:nth-of-type({number}) {{ display: block; }} }}\n"
         );
-        let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("still").join(file);
-        if std::env::var_os("BLESS").is_some() {
-            std::fs::write(&path, &svg).expect(file);
-        }
-        assert!(std::fs::read_to_string(path).expect(file) == svg, "{file} is stale; run this test with BLESS=1");
+        let options = FrameOptions { width, height: Some(height), theme: Theme::Page, ..FrameOptions::default() };
+        let shapes = draw_picture(&page, Size { width, height });
+        pictures += &still_image(shapes, &options, "A Raft cluster of five servers, and two clients");
     }
+    let html = format!("<style>{css}</style>\n{pictures}");
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("still.html");
+    if std::env::var_os("BLESS").is_some() {
+        std::fs::write(&path, &html).unwrap();
+    }
+    assert!(std::fs::read_to_string(path).unwrap() == html, "still.html is stale; run this test with BLESS=1");
 }

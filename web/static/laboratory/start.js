@@ -67,15 +67,20 @@ function openPresenter() {
 }
 
 /**
- * Starting the page clears the body. Puts the still image back until the worker has opened the first screen's run.
+ * Starting the page clears the body. Puts the still image back until the worker has opened the first screen's run,
+ * and then repeats the click that the image has received.
  *
  * @param {HTMLElement} still
  */
 function keepUntilRunning(still) {
   const observer = new MutationObserver(() => {
     if (!document.querySelector(".app:not(.starting)")) return;
-    still.remove();
     observer.disconnect();
+    const focused = still.querySelector(":focus")?.getAttribute("data-action");
+    still.remove();
+    /** @type {HTMLElement | null} */ (document.querySelector(`.home [data-action="${focused}"]`))?.focus();
+    const clicked = still.dataset.clicked && document.querySelector(`.home ${still.dataset.clicked}`);
+    if (clicked) clicked.dispatchEvent(new MouseEvent("click", { bubbles: true }));
   });
   observer.observe(document.body, { childList: true, subtree: true });
   document.body.append(still);

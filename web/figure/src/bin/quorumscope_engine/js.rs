@@ -2,14 +2,13 @@
 //!
 //! This file only converts values; [`quorumscope_figure::Figure`] documents the methods. Times are in milliseconds.
 //! Errors are `Error` objects with a `code` (`scenario`, `option` or `command`) and, if known, a `line`.
-//! `unknownScenario` is true if no built-in scenario has the requested name.
 
 use js_sys::{Array, Object, Reflect};
 use quorumscope_core::types::{NodeId, Time};
+use quorumscope_figure::rich_text::{self, Span};
 use quorumscope_figure::scene::{motion::Pace, ring};
 use quorumscope_figure::{Control, Error, Event, EventKind, FrameOptions, Overrides, Panel, Script, Theme, read_time};
 use quorumscope_lab::presentation::view_model::RingStyle;
-use quorumscope_lab::scenario::ScenarioErrorKind;
 use wasm_bindgen::prelude::*;
 
 /// A simulation run that can be rendered at any point in time.
@@ -28,10 +27,12 @@ impl Figure {
         Ok(Self { inner: quorumscope_figure::Figure::new(script)? })
     }
 
-    /// Returns the figure's metadata: `{name, about, protocol, nodes, start, end, poster, control?}`.
+    /// Returns the figure's metadata: `{name, about, protocol, nodes, start, end, poster, panels, control?}`.
+    /// `about` is rich text, for `spans`. `panels` has the names of the default panels, separated by spaces.
     pub fn info(&self) -> JsValue {
         let script @ Script { scenario, .. } = self.inner.script();
         let nodes: Array = scenario.nodes.iter().map(|node| JsValue::from(node.to_string())).collect();
+        let panels: Vec<&str> = script.panels.iter().map(<&str>::from).collect();
         js_object(&[
             ("name", scenario.name.as_str().into()),
             ("about", scenario.about.as_str().into()),
@@ -41,6 +42,7 @@ impl Figure {
             ("end", to_millis(script.end).into()),
             ("poster", to_millis(script.poster_time()).into()),
             ("control", script.control.as_ref().map(control_object).into()),
+            ("panels", panels.join(" ").into()),
         ])
     }
 
@@ -89,7 +91,8 @@ impl Figure {
         Ok(ring::nodes(view, &layout).iter().map(node_object).collect())
     }
 
-    /// Returns the captions and all events so far except commits, as `[{at, kind, caption}]` sorted by time.
+    /// Returns the captions and all events so far except commits, as `[{at, kind, caption}]` sorted by time. Only
+    /// the kind `caption` is rich text, for `spans`. The others quote users' data, and are plain text.
     pub fn marks(&self) -> Array {
         let events = self.inner.events().iter().filter(|event| !matches!(event.kind, EventKind::Commit(..)));
         let mut marks: Vec<_> = events.map(|event| (event.at, kind_name(event), event.text.as_str())).collect();
@@ -161,6 +164,23 @@ pub fn names() -> Array {
     quorumscope_figure::names().map(JsValue::from).collect()
 }
 
+/// Parses an author's caption into `[{text, code?, strong?, emphasis?, href?}]`. A flag is `true` or absent. `href` is
+/// an `http`, `https` or `mailto` URL, or a relative one. Neither `text` nor `href` is escaped for HTML.
+#[wasm_bindgen]
+pub fn spans(text: &str) -> Array {
+    let flag = |is_set: bool| if is_set { JsValue::TRUE } else { JsValue::UNDEFINED };
+    let span_object = |span: Span| {
+        js_object(&[
+            ("text", span.text.into()),
+            ("code", flag(span.code)),
+            ("strong", flag(span.strong)),
+            ("emphasis", flag(span.emphasis)),
+            ("href", span.href.into()),
+        ])
+    };
+    rich_text::spans(text).into_iter().map(span_object).collect()
+}
+
 /// Wraps an error so that it can be thrown as a JavaScript exception.
 pub struct ThrownError(Error);
 
@@ -177,9 +197,7 @@ impl From<ThrownError> for JsValue {
             Error::Option(_) => ("option", None),
             Error::Command(_) => ("command", None),
         };
-        let is_unknown =
-            matches!(&error, Error::Scenario(error) if matches!(error.kind, ScenarioErrorKind::UnknownScenario));
-        let fields = [("code", code.into()), ("line", line.into()), ("unknownScenario", is_unknown.into())];
+        let fields = [("code", code.into()), ("line", line.into())];
         with_fields(js_sys::Error::new(&error.to_string()).into(), &fields)
     }
 }
