@@ -6,7 +6,9 @@ use std::process::ExitCode;
 
 use clap::value_parser;
 use quorumscope_core::types::Time;
-use quorumscope_figure::{Error, Figure, FrameOptions, MAX_RECORDS, Overrides, Panel, Script, Theme, read_time};
+use quorumscope_figure::{
+    Control, Error, Figure, FrameOptions, MAX_RECORDS, Overrides, Panel, Script, Theme, read_time,
+};
 
 use crate::failure::Failure;
 use crate::report::Format;
@@ -69,7 +71,7 @@ pub struct Arguments {
     /// The value of the scenario's slider or switch
     #[arg(long, value_name = "VALUE")]
     select: Option<String>,
-    /// The SVG file to write [default: standard output]
+    /// The SVG file to write, or with --select a TOML file for that value's scenario [default: standard output]
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
 }
@@ -78,7 +80,8 @@ pub struct Arguments {
 pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
     let Some(name) = &arguments.scenario else { return scenario::print_names(Format { json: false }) };
     let extension = arguments.out.as_deref().and_then(Path::extension);
-    if extension.is_some_and(|extension| !extension.eq_ignore_ascii_case("svg")) {
+    let writes_scenario = arguments.select.is_some() && extension.is_some_and(|extension| extension == "toml");
+    if !writes_scenario && extension.is_some_and(|extension| !extension.eq_ignore_ascii_case("svg")) {
         return Err(Failure::input("--out must be an .svg file; use rsvg-convert to convert it to PNG or PDF"));
     }
 
@@ -86,15 +89,21 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
     let is_file = scenario::is_file(path);
     let source = if is_file { run::read_text(path)? } else { name.clone() };
 
-    let svg = render_svg(&source, arguments).map_err(|error| match error {
+    let rendered = if writes_scenario { selected_scenario(&source, arguments) } else { render_svg(&source, arguments) };
+    let text = rendered.map_err(|error| match error {
         Error::Scenario(error) if is_file => Failure::input(error.in_file(name)),
         other => Failure::input(other.to_string()),
     })?;
     match &arguments.out {
-        Some(out) => fs::write(out, svg).map_err(|error| Failure::writing(out, &error))?,
-        None => report::print(&svg)?,
+        Some(out) => fs::write(out, text).map_err(|error| Failure::writing(out, &error))?,
+        None => report::print(&text)?,
     }
     Ok(ExitCode::SUCCESS)
+}
+
+fn selected_scenario(source: &str, arguments: &Arguments) -> Result<String, Error> {
+    let script = Script::read(source, &Overrides { selected: arguments.select.clone(), ..Overrides::default() })?;
+    Ok(script.control.as_ref().map_or(source, Control::scenario).into())
 }
 
 fn render_svg(source: &str, arguments: &Arguments) -> Result<String, Error> {

@@ -1,5 +1,6 @@
 // node build.js OUT: replaces the directory OUT with the documentation site.
 // docs/explanation/decisions/site.md gives the reasons for the tools.
+import { execFileSync } from "node:child_process";
 import { cpSync, existsSync, rmSync } from "node:fs";
 import { join, posix } from "node:path";
 import Eleventy from "@11ty/eleventy";
@@ -11,7 +12,7 @@ import * as pagefind from "pagefind";
 import { menu, pages } from "./contents.js";
 import { reference } from "./generated.js";
 import { includeHandlers } from "./handlers.js";
-import { explainers, importScript, list, root } from "./sources.js";
+import { binary, explainers, importScript, list, root } from "./sources.js";
 
 const [destination = "dist/docs"] = process.argv.slice(2);
 /** The site is built here, so that a failed build leaves the earlier one in place. */
@@ -121,6 +122,9 @@ const { index } = checked(await pagefind.createIndex({ excludeSelectors: ["pre.l
 checked(await index.addDirectory({ path: output }));
 checked(await index.writeFiles({ outputPath: join(output, "pagefind") }));
 await pagefind.close();
+
+// After the index, which must not contain the text of the pictures.
+execFileSync(binary, ["embed", output], { stdio: "inherit" });
 
 rmSync(destination, { recursive: true, force: true });
 cpSync(output, destination, { recursive: true });

@@ -29,6 +29,7 @@ const sections = {
     ...inDirectory("tutorials", [
       "command-line",
       "debugging",
+      "outage",
       "own-raft",
       "mit-6.5840",
       "state-machine",

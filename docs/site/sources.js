@@ -1,5 +1,7 @@
 // Helpers for reading repository files and the code blocks in Markdown files.
-import { readFileSync, readdirSync } from "node:fs";
+import { execFileSync } from "node:child_process";
+import { mkdtempSync, readFileSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 
@@ -51,4 +53,23 @@ export function blocks(markdown) {
     else found.push({ section, file: groups.file, language: groups.language, code: groups.code });
   }
   return found;
+}
+
+/** Returns the label and the values that a figure's slider or switch declares, or undefined if it has none. */
+export function controlOf(code) {
+  const [, label, list] = /^#: (?:slider|switch) ([^:]+):(.*)/m.exec(code) ?? [];
+  return label && { label, values: list.split("|").map((value) => value.replace(/[[\]]/g, "").trim()) };
+}
+
+/** Returns the scenario of a figure's code for one value of its control. */
+export function scenarioFor(code, value) {
+  const dir = mkdtempSync(join(tmpdir(), "figure-"));
+  const [source, variant] = [join(dir, "source.toml"), join(dir, "variant.toml")];
+  try {
+    writeFileSync(source, code);
+    execFileSync(binary, ["figure", source, "--select", value, "--out", variant]);
+    return readFileSync(variant, "utf8");
+  } finally {
+    rmSync(dir, { recursive: true });
+  }
 }

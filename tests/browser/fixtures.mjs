@@ -96,7 +96,7 @@ export function onScreens(screens, define) {
   }
 }
 
-/** Skips a test of compression or code splitting if the page was built with `--dev`. CI never skips it. */
+/** Skips a test of compression if the page was built with `--dev`. CI never skips it. */
 export function requireOptimisedPage() {
   test.skip(!process.env.CI && !existsSync(join(DIST, "index.html.br")), "the page is unoptimised");
 }

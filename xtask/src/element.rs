@@ -39,10 +39,10 @@ fn bundle_command(modules: &Path, out: &Path) -> Result<Command> {
 }
 
 /// Runs the browser tests against `dist/`.
-pub fn test() -> Result<()> {
+pub fn test(binary: &Path) -> Result<()> {
     if !paths::dist().join("quorum-scope.js").exists() {
         crate::page::build(crate::page::Build::Release)?;
     }
     tools::install_npm_packages_in("wasm/package/element/test")?;
-    paths::run(&mut tools::playwright("element")?)
+    paths::run(tools::playwright("element")?.env("QUORUMSCOPE_BIN", binary))
 }

@@ -68,7 +68,7 @@ const STEPS: &[Step] = &[
     step("clippy-wasm", Lane::Background, "clippy passes for wasm", clippy_wasm),
     step("nodes", Lane::RealTime, "nodes, relays and the command line work", || native::run_group(Group::RealTime)),
     step("browser", Lane::RealTime, "the main page works in Chromium", test_page),
-    step("element", Lane::RealTime, "figures, log analysis and the map work in Chromium", element::test),
+    step("element", Lane::RealTime, "figures, log analysis and the map work in Chromium", test_element),
     step("tabs", Lane::RealTime, "browser tabs work as nodes in Chromium and Firefox", test_tabs),
     step("site", Lane::RealTime, "the documentation site and its examples work", test_site),
     step("run", Lane::RealTime, "./run switches servers, resumes and reports failures", test_run_script),
@@ -260,6 +260,11 @@ fn test_page() -> Result<()> {
         build_missing_page()?;
     }
     paths::run(&mut command)
+}
+
+fn test_element() -> Result<()> {
+    Tier::Full.build_binaries()?;
+    element::test(&Tier::Full.binary())
 }
 
 /// `tests/tabs` drives real browsers against the program and the page.

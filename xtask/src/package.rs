@@ -50,8 +50,9 @@ pub fn build() -> Result<()> {
 
 /// Builds the package and runs the named rows of `docs/reference/embed-matrix.md`, or all.
 pub fn test_embed_matrix(names: &[String]) -> Result<()> {
-    build()?;
-    paths::run(Command::new("node").arg(sources().join("matrix/run.mjs")).args(names))
+    page::with_server(build)?;
+    let mut command = Command::new("node");
+    paths::run(command.arg(sources().join("matrix/run.mjs")).args(names).env("QUORUMSCOPE_BIN", paths::binary()))
 }
 
 /// Builds the package and runs its tests in Node, importing it by name as a user would.

@@ -13,6 +13,7 @@ mod challenges;
 mod clients;
 mod cluster;
 mod distributed;
+mod embed;
 mod figures;
 mod install;
 mod json;

@@ -3,8 +3,7 @@ import { spawnSync } from "node:child_process";
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "../../../tests/browser/fixtures.mjs";
-import { Control } from "../../../wasm/package/element/control.js";
-import { binary, blocks, explainers, list, read, root } from "../sources.js";
+import { binary, blocks, controlOf, explainers, list, read, root, scenarioFor } from "../sources.js";
 
 const cwd = join(root, "target/site-figures");
 test.beforeAll(() => mkdirSync(cwd, { recursive: true }));
@@ -35,22 +34,14 @@ function checkScenario(code) {
   }
 }
 
-/** Draws the end of a scenario. */
-function poster(code) {
-  writeFileSync(join(cwd, "figure.toml"), code);
-  return quorumscope("figure", "figure.toml", "--at", code.match(/^until = "(\w+)"/m)[1]);
-}
-
 /** Checks the run of each value. `run` also fails on a violation that the scenario does not expect. */
 function checkControl(code) {
-  const control = Control.parse(code);
+  const control = controlOf(code);
   expect(control, "the figure has no control").toBeTruthy();
-  // The block as written is the initial run, so the command line can draw its poster.
-  expect(poster(code)).toBe(poster(control.scenario));
   for (const value of control.values) {
-    control.select(value);
-    expect(control.scenario, `${control.label} = ${value} has no expectation`).toMatch(/^expect = \[\s*\{/m);
-    checkScenario(control.scenario);
+    const scenario = scenarioFor(code, value);
+    expect(scenario, `${control.label} = ${value} has no expectation`).toMatch(/^expect = \[\s*\{/m);
+    checkScenario(scenario);
   }
 }
 
@@ -59,7 +50,7 @@ for (const path of list("docs", ".md")) {
     code.startsWith("#: quorum-scope") && (explainers.includes(path) || quotes(code).length > 0);
   for (const [index, { section, code }] of blocks(read(path)).filter(isChecked).entries()) {
     test(`figure ${index + 1} of ${path}, "${section}", meets its expectations and matches its quoted events`, () => {
-      if (explainers.includes(path) || Control.parse(code)) checkControl(code);
+      if (explainers.includes(path) || controlOf(code)) checkControl(code);
       else checkScenario(code);
     });
   }

@@ -2,8 +2,7 @@
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { axe, expect, onScreens, test } from "../../../tests/browser/fixtures.mjs";
-import { Control } from "../../../wasm/package/element/control.js";
-import { blocks, explainers, list, read, root } from "../sources.js";
+import { blocks, controlOf, explainers, list, read, root, scenarioFor } from "../sources.js";
 
 const pages = new Map(list("dist/docs", ".html").map((path) => [path.slice("dist".length), read(path)]));
 
@@ -71,7 +70,7 @@ onScreens([WIDE, PHONE], () => {
   });
 });
 
-test("every figure starts", async ({ page }) => {
+test("every figure has a poster, and starts", async ({ page }) => {
   await page.goto("/docs/glossary.html");
   const startAll = async (html) => {
     const article = document.querySelector("article");
@@ -83,10 +82,12 @@ test("every figure starts", async ({ page }) => {
     const outcomes = await Promise.allSettled([...article.querySelectorAll("quorum-scope")].map(({ ready }) => ready));
     return outcomes.map(({ reason }) => reason?.message);
   };
+  const countIn = (html, pattern) => html.match(pattern)?.length ?? 0;
   let count = 0;
   for (const [path, html] of pages) {
     const errors = await page.evaluate(startAll, html);
     count += errors.length;
+    expect(countIn(html, /<span class="qs-poster/g), `the posters of ${path}`).toBe(errors.length);
     page.messages.push(...errors.filter(Boolean).map((error) => `${path}: ${error}`));
   }
   expect(count, `only ${count} figures`).toBeGreaterThan(150);
@@ -118,17 +119,16 @@ for (const path of explainers) {
     test(`every value of every control in ${path} shows a legible outcome on a phone`, async ({ page }) => {
       await page.goto(`/${path.replace(/md$/, "html")}`);
       for (const [index, { section, code }] of blocks(read(path)).entries()) {
-        const control = Control.parse(code);
+        const control = controlOf(code);
         const frames = new Set();
         for (const value of control.values) {
-          control.select(value);
           const { outcome, picture, smallest, clipped } = await page
             .locator("quorum-scope")
             .nth(index)
             .evaluate(restingFrame, value);
           const subject = `${section}, ${control.label} = ${value}: ${outcome}`;
           // Linearizability is checked after the run, so a figure does not report it.
-          const expectsViolation = /violation = "(?!linearizability)/.test(control.scenario);
+          const expectsViolation = /violation = "(?!linearizability)/.test(scenarioFor(code, value));
           expect(outcome?.startsWith("Safety is violated"), subject).toBe(expectsViolation);
           expect(smallest, `${subject} has text of ${smallest} px`).toBeGreaterThan(MIN_TEXT_PX - 0.01);
           expect(clipped, `${subject} is clipped`).toBe(false);

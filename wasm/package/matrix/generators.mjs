@@ -1,4 +1,4 @@
-// The matrix rows for site generators. docs/how-to/embedding.md provides the configuration and commands; this file adds pages.
+// The matrix rows for site generators. docs/how-to/embedding.md provides the commands; this file adds a minimal site.
 import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
 import { appendFileSync, symlinkSync } from "node:fs";
@@ -63,28 +63,67 @@ async function takeCourse(project, output) {
   return "exercises";
 }
 
+/** Checks that each figure has a picture without JavaScript, and on paper before it has come into view. */
+async function checkPosters({ page }, url) {
+  for (const javaScriptEnabled of [false, true]) {
+    const tab = await newTab(page.context().browser(), { javaScriptEnabled, viewport: { width: 720, height: 200 } });
+    try {
+      await tab.route(/^https:/, (route) => route.fulfill({ contentType: "text/css", body: "" }));
+      await tab.goto(url);
+      await tab.emulateMedia({ media: "print" });
+      const figures = await tab.locator("quorum-scope").all();
+      assert.equal(figures.length, 2);
+      for (const figure of figures) await figure.locator("[data-node]:visible").first().waitFor();
+    } finally {
+      await tab.close();
+    }
+  }
+  return "posters";
+}
+
 /** Creates a row that writes `files`, follows the guide's `recipe`, and checks the site in the `output` directory. */
-function site({ tools, recipe, files, output, start = "", amend, hasCourse, ...expectations }) {
+function site({ tools, recipe, files, output, start = "", amend, hasCourse, hydrates, ...expectations }) {
   async function check(project) {
     const url = await project.serve(output);
     project.write(files);
     await project.follow(recipe, () => amend?.(project, url));
     const checks = await visit(project, `${url}/${start}`, expectations);
-    return hasCourse ? [...checks, await takeCourse(project, output)] : checks;
+    if (!hydrates) checks.push(await checkPosters(project, project.page.url()));
+    if (hasCourse) checks.push(await checkPosters(project, `${url}/course/`).then(() => takeCourse(project, output)));
+    return checks;
   }
   return { tools, check };
 }
 
 const append = ({ folder }, file, text) => appendFileSync(join(folder, file), text);
 
+const SPHINX_CONFIG = 'extensions = ["myst_parser"]\nexclude_patterns = ["node_modules"]';
+const MKDOCS_CONFIG = "site_name: My site\ntheme:\n  name: material\n";
+const DOCUSAURUS_CONFIG = `export default {
+  title: "My site",
+  url: "https://example.org",
+  baseUrl: "/",
+  presets: [["classic", { docs: { routeBasePath: "/" } }]],
+};`;
+const STARLIGHT_CONFIG = `import starlight from "@astrojs/starlight";
+export default { integrations: [starlight({ title: "My site" })] };`;
+
 const STARLIGHT_CONTENT = `import { defineCollection } from "astro:content";
 import { docsLoader } from "@astrojs/starlight/loaders";
 import { docsSchema } from "@astrojs/starlight/schema";
 export const collections = { docs: defineCollection({ loader: docsLoader(), schema: docsSchema() }) };`;
 
-const ANTORA_FIGURES = `= Figures
+const ANTORA_HOME = `= Home
 
-include::partial$quorum-scope.adoc[]
+[source,toml]
+----
+#: quorum-scope scenario=split-brain
+----
+
+xref:guide/figures.adoc[Go on]
+`;
+
+const ANTORA_FIGURES = `= Figures
 
 [source,toml]
 ----
@@ -177,13 +216,18 @@ export const GENERATORS = {
   sphinx: site({
     recipe: "Sphinx",
     output: "_build",
-    files: { "index.md": home(), "guide/figures.md": figures("script") },
+    files: { "conf.py": SPHINX_CONFIG, "index.md": home(), "guide/figures.md": figures("script") },
   }),
   mkdocs: site({
     recipe: "MkDocs Material",
     output: "site",
     hasCourse: true,
-    files: { "docs/index.md": home(), "docs/guide/figures.md": figures("script"), ...courseIn("docs") },
+    files: {
+      "mkdocs.yml": MKDOCS_CONFIG,
+      "docs/index.md": home(),
+      "docs/guide/figures.md": figures("script"),
+      ...courseIn("docs"),
+    },
   }),
   "mkdocs-instant": site({
     tools: "mkdocs",
@@ -191,7 +235,12 @@ export const GENERATORS = {
     output: "site",
     raw: "src",
     navigates: true,
-    files: { "docs/index.md": home(), "docs/guide/figures.md": figures("src"), "docs/run.toml": SCENARIO },
+    files: {
+      "mkdocs.yml": MKDOCS_CONFIG,
+      "docs/index.md": home(),
+      "docs/guide/figures.md": figures("src"),
+      "docs/run.toml": SCENARIO,
+    },
     amend(project, url) {
       const settings = [
         "  features: [navigation.instant]",
@@ -204,13 +253,20 @@ export const GENERATORS = {
   docusaurus: site({
     recipe: "Docusaurus",
     output: "build",
+    hydrates: true,
     raw: "src",
     navigates: true,
-    files: { "docs/index.md": home(), "docs/guide/figures.md": figures("src"), "static/run.toml": SCENARIO },
+    files: {
+      "docusaurus.config.js": DOCUSAURUS_CONFIG,
+      "docs/index.md": home(),
+      "docs/guide/figures.md": figures("src"),
+      "static/run.toml": SCENARIO,
+    },
   }),
   vitepress: site({
     recipe: "VitePress",
     output: ".vitepress/dist",
+    hydrates: true,
     raw: "src",
     navigates: true,
     files: { "index.md": home(), "guide/figures.md": figures("src"), "public/run.toml": SCENARIO },
@@ -219,6 +275,7 @@ export const GENERATORS = {
     recipe: "Starlight",
     output: "dist",
     files: {
+      "astro.config.mjs": STARLIGHT_CONFIG,
       "src/content.config.ts": STARLIGHT_CONTENT,
       "src/content/docs/index.md": withFrontMatter(home("/guide/figures/")),
       "src/content/docs/guide/figures.md": withFrontMatter(figures("script")),
@@ -233,10 +290,10 @@ export const GENERATORS = {
       "antora.yml": "name: manual\nversion: ~",
       "antora-playbook.yml": "content: { sources: [{ url: ., branches: HEAD }] }\nui: { bundle: { url: ./ui } }",
       "ui/layouts/default.hbs": '<!doctype html><meta charset="utf-8"><h1>{{page.title}}</h1>{{{page.contents}}}',
+      "modules/ROOT/pages/example.adoc": ANTORA_HOME,
       "modules/ROOT/pages/guide/figures.adoc": ANTORA_FIGURES,
     },
     amend(project) {
-      append(project, "modules/ROOT/pages/example.adoc", "\nxref:guide/figures.adoc[Go on]\n");
       return project.run(
         "git init && git -c user.name=Test -c user.email=test@example.org commit --allow-empty -m Start",
       );

@@ -39,7 +39,9 @@ async function newProject(name, tools, page, servers) {
       assert.ok(steps.length > 0, `docs/how-to/embedding.md has no recipe "${recipe}"`);
       for (const { file, code } of steps) if (file) write(folder, { [file]: code });
       await amend?.();
-      for (const { file, code } of steps) if (!file) await run(code);
+      // The checkout's executable does not contain the element's files, as an installed one does.
+      const withFiles = (code) => code.replace(/^quorumscope embed .*/gm, `$& --web-dir '${PACKAGE}'`);
+      for (const { file, code } of steps) if (!file) await run(withFiles(code));
     },
   };
 }

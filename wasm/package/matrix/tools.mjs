@@ -3,7 +3,7 @@ import { execFile } from "node:child_process";
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { delimiter, dirname, join } from "node:path";
 import { promisify } from "node:util";
-import { root } from "../../../docs/site/sources.js";
+import { binary, root } from "../../../docs/site/sources.js";
 import { startServer } from "../../../docs/site/test/server.js";
 
 export { root };
@@ -57,11 +57,11 @@ const QUIET = {
 
 const folderOf = (name) => join(root, "target/embed-matrix/tools", name);
 
-/** Returns an environment with a tool set and Node 24 on PATH. */
+/** Returns an environment with a tool set, Node 24 and our executable on PATH. */
 function environment(tools) {
   const folders = [tools, "node24"].map(folderOf);
   const path = folders.flatMap((folder) => [join(folder, "bin"), join(folder, "node_modules/.bin")]);
-  return { ...process.env, ...QUIET, PATH: [...path, process.env.PATH].join(delimiter) };
+  return { ...process.env, ...QUIET, PATH: [...path, dirname(binary), process.env.PATH].join(delimiter) };
 }
 
 /** Starts a server. Resolves to `{ url, close }`. */

@@ -1,7 +1,5 @@
-// Tests a figure's slider or switch: its syntax, its outcome, and its use by keyboard, touch and script.
+// Tests a figure's slider or switch: its use by keyboard, touch and script.
 
-import { Control } from "../control.js";
-import { describeOutcome } from "../outcome.js";
 import { axe, expect, onScreens } from "../../../../tests/browser/fixtures.mjs";
 import { escaped, events, test } from "./pages.mjs";
 
@@ -34,71 +32,6 @@ const PHONE_HEAD = `<meta name="viewport" content="width=device-width"><meta nam
   <script src="/quorum-scope.js"></script>`;
 const blockOf = (source) => `<pre>${escaped(source)}</pre>`;
 const says = (page, text) => page.locator("#text", { hasText: text }).waitFor();
-
-test("a control substitutes, adds and removes lines, and keeps their numbers", () => {
-  const lines = [
-    "#: slider Size: S | [M] | L",
-    "a = 2  #: 1 | 2 | $&",
-    "b = 1  #: if S | M",
-    "  # c = 1  #: if L",
-    "#: 5ms Hi  #: if L",
-  ];
-  const control = Control.parse(lines.join("\r\n"));
-  const linesFor = (value) => {
-    control.select(value);
-    return control.scenario.split("\n").slice(1);
-  };
-  expect([control.label, control.values, control.selected]).toEqual(["Size", ["S", "M", "L"], "M"]);
-  expect(linesFor("S")).toEqual(["a = 1", "b = 1", "", ""]);
-  expect(linesFor("L")).toEqual(["a = $&", "", "  c = 1", "#: 5ms Hi"]);
-  expect(Control.parse("nodes = 3  #: a comment")).toBe(null);
-});
-
-test("an invalid control is rejected with its line and a remedy", () => {
-  const valid = "#: switch Size: [3] | 5\n";
-  for (const [source, message] of [
-    ["#: slider 3 | 5", /line 1: a slider needs a label and values/],
-    ["#: slider Size: [3]", /line 1: a slider needs 2 to 9 different values/],
-    ["#: slider Size: [3] | 3", /line 1: .* different values/],
-    ["#: switch Size: [1] | 2 | 3 | 4", /line 1: a switch needs 2 to 3/],
-    ["#: switch Size: 3 | 5", /line 1: put exactly one value in brackets/],
-    ["#: outcome leader", /line 1: an outcome needs a control/],
-    [valid + valid, /line 2: a figure can have only one slider or switch/],
-    [`${valid}nodes = 3`, /line 1: no line depends on this switch/],
-    [`${valid}#: outcome winner`, /line 2: an outcome cannot report "winner". Choose from leader/],
-    [`${valid}nodes = 3 #: 3 | 5 | 7`, /line 2: write 2 alternatives/],
-    [`${valid}nodes = 4 #: 3 | 5`, /line 2: .*"3", must occur exactly once/],
-    [`${valid}seed = 33 #: 3 | 5`, /line 2: .*"3", must occur exactly once/],
-    [`${valid}nodes = 3 #: 3 | 5 #: if 3`, /line 2: a line can end with only one/],
-    [`${valid}nodes = 3 #: if 4`, /line 2: "4" is not a value of Size. Choose from 3, 5/],
-    [`${valid}nodes = 5 #: if 5`, /line 2: .* start it with #/],
-    [`${valid}# nodes = 3 #: if 3`, /line 2: .* remove its leading #/],
-  ]) {
-    expect(() => Control.parse(source)).toThrow(message);
-  }
-});
-
-test("an outcome reports a violation first, even if safety is not named", () => {
-  const values = [
-    ["n1", "Ann"],
-    ["n2", "Bob"],
-    ["n3", "Ann"],
-  ].map(([node, value]) => ({ node, key: "seat", value }));
-  const text = "Safety is violated. seat = Ann on n1 and n3; seat = Bob on n2.";
-  expect(describeOutcome(["values"], { values, violation: "Agreement" })).toEqual({ text, violated: true });
-});
-
-test("an outcome reports only each client's last request", () => {
-  const done = { operation: "get x", isRead: true, sent: 10, completed: 30, verdict: "ok", result: "old" };
-  const requests = [
-    { client: "c1", ...done },
-    { client: "c1", sent: 40 },
-    { client: "c9", ...done },
-  ];
-  expect(describeOutcome(["responses"], { requests }).text).toBe(
-    "Ann is still waiting. c9 reads “old” after 20\u00a0ms.",
-  );
-});
 
 test("a slider works by keyboard, and replaces the player's other controls", async ({ page, visit }) => {
   await visit(blockOf(SLIDER));

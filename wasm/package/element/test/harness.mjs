@@ -12,7 +12,7 @@ export const DIST = process.env.QUORUMSCOPE_PAGE ?? join(ROOT, "dist");
 export const tool = createRequire(join(ROOT, "xtask/"));
 
 const BROWSERS = ["chromium-headless-shell", "chromium", "chromium-browser", "google-chrome"];
-const TYPES = {
+export const TYPES = {
   ".html": "text/html; charset=utf-8",
   ".js": "text/javascript",
   ".mjs": "text/javascript",

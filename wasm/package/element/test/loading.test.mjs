@@ -1,59 +1,57 @@
-// Tests lazy loading of the engine's later parts, including a failed download.
+// Tests that a figure that is ready needs no network, and the fallbacks of a page without posters.
 
-import { expect, ignoreMessages, requireOptimisedPage } from "../../../../tests/browser/fixtures.mjs";
+import { expect, ignoreMessages } from "../../../../tests/browser/fixtures.mjs";
+import { takeEveryAction } from "./actions.mjs";
 import { events, test } from "./pages.mjs";
 
-const REST = /\.rest\.wasm/;
-const modules = (page) => page.fetched.filter((path) => path.endsWith(".wasm"));
+const GAP = '<div style="height: 5000px"></div>';
 
-test("a Raft figure plays and accepts commands with only the engine's first part", async ({ page, visit }) => {
-  requireOptimisedPage();
-  const attributes = 'scenario="split-brain" pause-at="none" speed="100" autoplay';
-  await visit(`<quorum-scope ${attributes}></quorum-scope>`);
-  await events(page, "end");
-  await page.getByRole("button", { name: "Crash n2" }).click();
-  await page.getByRole("button", { name: "Restart n2" }).waitFor();
-  expect(modules(page)).toEqual(["/quorum-scope.wasm"]);
-});
-
-for (const attributes of ['scenario="pbft-two-faced-primary"', 'scenario="pbft-normal-case" panels="ring board log"']) {
-  test(`two PBFT figures fetch the PBFT part once, and not the rest: ${attributes}`, async ({ page, visit }) => {
-    requireOptimisedPage();
-    await page.setViewportSize({ width: 800, height: 2000 });
-    await visit(`<quorum-scope ${attributes} pause-at="none" speed="100" autoplay></quorum-scope>`.repeat(2));
-    await events(page, "end", 2);
-    await page.getByRole("button", { name: "Crash n2" }).first().click();
-    await page.getByRole("button", { name: "Restart n2" }).waitFor();
-    expect(modules(page)).toEqual(["/quorum-scope.wasm", "/quorum-scope.pbft.wasm"]);
+for (const protocol of ["raft", "paxos", "pbft", "hotstuff", "hybrid"]) {
+  test(`a ${protocol} figure takes every action offline`, async ({ context, page, visit }) => {
+    await visit(`<quorum-scope protocol="${protocol}" end="600ms" panels="ring round board log"></quorum-scope>`);
+    await events(page, "ready");
+    await context.setOffline(true);
+    const requestCount = page.fetched.length;
+    await page.locator("quorum-scope").evaluate(takeEveryAction);
+    expect(page.fetched.length).toBe(requestCount);
   });
 }
 
-test("other protocols fetch the rest, report a failed download, and retry", async ({ page, visit }) => {
-  requireOptimisedPage();
-  await visit('<quorum-scope id="figure" scenario="leader-election" panels="ring"></quorum-scope>');
-  const change = (protocol) =>
-    page.evaluate((protocol) => Object.assign(figure, { scenario: "", protocol }).ready, protocol);
-  await page.route(REST, (route) => route.abort());
-  await expect(change("paxos")).rejects.toThrow(REST);
-  await page.getByText(REST).waitFor();
-  // The browser logs the failed request.
-  ignoreMessages(page, /ERR_FAILED/);
-  await page.unroute(REST);
-  await change("hotstuff");
-  await page.getByRole("button", { name: "Crash n2" }).waitFor();
+test("the README's figure plays offline at its normal speed", async ({ context, page, visit }) => {
+  await visit('<quorum-scope scenario="split-brain"></quorum-scope>');
+  const [{ start }] = await events(page, "ready");
+  await context.setOffline(true);
+  await page.getByRole("button", { name: "Play from the start" }).click();
+  await page.waitForFunction((time) => document.querySelector("quorum-scope").time > time, start + 20);
 });
 
-test("a figure keeps its later marks when it loads another part", async ({ page, visit }) => {
-  requireOptimisedPage();
-  await visit('<quorum-scope id="figure" scenario="leader-crash" pause-at="none" speed="100" autoplay></quorum-scope>');
-  await events(page, "end");
-  const ticks = page.locator("#figure i[data-kind]");
-  const count = await ticks.count();
-  await page.evaluate(async () => {
-    await figure.seek(0);
-    await figure.export("svg", { panels: "round" });
-    await figure.seek(0);
+test("a failed download is reported, and the next run retries", async ({ page, visit }) => {
+  await page.route("**/*.wasm", (route) => route.abort());
+  await visit('<quorum-scope id="figure" scenario="leader-election"></quorum-scope>');
+  expect((await events(page, "error"))[0].message).toMatch(/quorum-scope.wasm did not load/);
+  ignoreMessages(page, /ERR_FAILED/);
+  await page.unrouteAll();
+  await page.evaluate(() => Object.assign(figure, { seed: 2 }).ready);
+});
+
+test("figures without posters start out of view once the engine runs, but a lesson does not", async ({
+  page,
+  visit,
+}) => {
+  const figures = ['scenario="split-brain"', 'lesson="why-agree"', 'scenario="snapshot"'];
+  await visit(figures.map((options) => `<quorum-scope ${options}></quorum-scope>`).join(GAP));
+  await page.locator("quorum-scope").last().locator("[data-node]").first().waitFor();
+  expect(page.fetched.filter((path) => path.includes("quorum-scope.app"))).toEqual([]);
+});
+
+test.describe(() => {
+  test.use({ siteOptions: { headersOf: () => ({ "X-Frame-Options": "DENY" }) } });
+
+  test("on a site that forbids frames, the default cluster is a figure", async ({ page, visit }) => {
+    await visit('<quorum-scope></quorum-scope><quorum-scope lesson="why-agree"></quorum-scope>');
+    await page.getByRole("button", { name: "Crash n2" }).waitFor();
+    await page.getByText("allow it in a frame").waitFor();
+    expect(page.fetched.filter((path) => path.endsWith(".wasm"))).toEqual(["/quorum-scope.wasm"]);
+    ignoreMessages(page, /X-Frame-Options|ERR_BLOCKED_BY_RESPONSE/);
   });
-  expect(modules(page)).toContain("/quorum-scope.pbft.wasm");
-  await expect(ticks).toHaveCount(count);
 });

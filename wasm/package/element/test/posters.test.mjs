@@ -1,0 +1,137 @@
+// Tests the pages that `quorumscope embed` has prepared: before the script, before the engine, and after both.
+
+import { execFileSync } from "node:child_process";
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { BINARY, DIST, axe, expect, ignoreMessages, onScreens } from "../../../../tests/browser/fixtures.mjs";
+import { SCENARIO, documentOf, escaped, events, test as base } from "./pages.mjs";
+
+const POLICY = `<meta http-equiv="Content-Security-Policy" content="default-src 'self'; script-src 'self' 'wasm-unsafe-eval'">`;
+const HEAD = '<meta name="viewport" content="width=device-width"><meta name="color-scheme" content="light dark">';
+const block = (text) => `<pre>#: quorum-scope ${escaped(text)}</pre>`;
+
+const SWITCH = `start=10ms
+#: switch Nodes: [3] | 5
+#: outcome elections
+nodes = 3 #: 3 | 5
+until = "500ms"`;
+const NAMED = `panels="ring log" narrow-panels=ring
+nodes = 3
+until = "500ms"
+node.n1.name = "<b>etcd-1"
+zones = { Dublin = ["n1", "n2"], Oregon = ["n3"] }
+#: 400ms See **the** [report](https://example.org/) on \`etcd\`.`;
+
+const test = base.extend({
+  /** Prepares a page with this body, and opens it. */
+  visitPrepared: ({ page, site }, use) =>
+    use((body, head = HEAD) => {
+      const dir = mkdtempSync(join(tmpdir(), "quorum-scope-"));
+      try {
+        writeFileSync(join(dir, "prepared.html"), documentOf(body, head));
+        execFileSync(BINARY, ["embed", dir, "--web-dir", DIST]);
+        for (const name of ["prepared.html", "quorum-scope.css"])
+          site.files.set(`/${name}`, readFileSync(join(dir, name)));
+      } finally {
+        rmSync(dir, { recursive: true });
+      }
+      return page.goto("/prepared.html", { waitUntil: "commit" });
+    }),
+});
+
+/** Holds the requests for `pattern`, and returns a function that releases them. */
+async function hold(page, pattern) {
+  let release;
+  const released = new Promise((resolve) => (release = resolve));
+  await page.route(pattern, (route) => released.then(() => route.continue()));
+  return release;
+}
+
+/** Returns the position of each figure and of its visible nodes, its picture and its caption. */
+async function appearance(page) {
+  const boxes = (elements) =>
+    elements
+      .map((element) => element.getBoundingClientRect())
+      .map(({ x, y, height }) => [x, y, height].map(Math.round));
+  const texts = (selector) => page.locator(selector).filter({ visible: true }).allTextContents();
+  return {
+    boxes: await page.locator("quorum-scope, [data-node]:visible").evaluateAll(boxes),
+    pictures: await page.locator("svg.qs:visible").evaluateAll((all) => all.map((svg) => svg.outerHTML)),
+    captions: await texts(".qs-caption, #text"),
+  };
+}
+
+const SCREENS = [
+  { viewport: { width: 1100, height: 3000 } },
+  { viewport: { width: 560, height: 3000 } },
+  { viewport: { width: 390, height: 3000 }, colorScheme: "dark" },
+];
+
+onScreens(SCREENS, () => {
+  test("the running figure takes over from its poster without a change", async ({ page, visitPrepared }) => {
+    const release = await hold(page, "**/quorum-scope.js");
+    const element = '<p><quorum-scope scenario="pbft-normal-case" panels="round" height="420"></quorum-scope></p>';
+    await visitPrepared(
+      `${element}${[SWITCH, NAMED, "scenario=raft-figure-7"].map(block).join("")}<p>End`,
+      HEAD + POLICY,
+    );
+    await expect(page.locator("svg.qs:visible")).toHaveCount(4);
+    const before = await appearance(page);
+    release();
+    await events(page, "ready", 4);
+    await expect(page.locator(".qs-rows:visible")).toHaveCount(0);
+    expect(await appearance(page)).toEqual(before);
+    expect(await page.evaluate(() => seen.shift)).toBe(0);
+    await expect(page.getByRole("link", { name: "report" })).toHaveAttribute("href", "https://example.org/");
+  });
+});
+
+test("clicks before the engine has loaded are carried out", async ({ page, visitPrepared }) => {
+  await page.setViewportSize({ width: 800, height: 3000 });
+  const release = await hold(page, "**/*.wasm");
+  await visitPrepared([`\n${SCENARIO}`, "scenario=leader-election", SWITCH].map(block).join(""));
+  const [played, crashed, switched] = [0, 1, 2].map((index) => page.locator("quorum-scope").nth(index));
+  await played.getByRole("button", { name: "Play from the start" }).dblclick();
+  await crashed.getByRole("button", { name: "Write" }).waitFor();
+  await crashed.locator('[data-node="n2"]:visible').click();
+  await switched.getByRole("radio", { name: "5" }).click();
+  expect(await axe(page)).toEqual([]);
+  release();
+  await events(page, "caption");
+  await crashed.getByRole("button", { name: "Restart n2" }).waitFor();
+  await expect(switched.locator("#picture [data-node]")).toHaveCount(5);
+});
+
+test("a poster stays if the engine does not load, and goes if the scenario changes", async ({
+  page,
+  visitPrepared,
+}) => {
+  await page.route("**/*.wasm", (route) => route.abort());
+  await visitPrepared(block("scenario=split-brain"));
+  await page.getByText("This figure cannot run").waitFor();
+  await expect(page.locator("[data-node]:visible")).toHaveCount(5);
+  await page.locator("quorum-scope").evaluate((figure) => Object.assign(figure, { seed: 2 }).ready.catch(() => {}));
+  await expect(page.locator("[data-node]")).toHaveCount(0);
+  ignoreMessages(page, /ERR_FAILED/);
+});
+
+for (const javaScriptEnabled of [true, false]) {
+  test.describe(() => {
+    test.use({ javaScriptEnabled });
+
+    test(`a page prints its pictures and questions, JavaScript: ${javaScriptEnabled}`, async ({
+      page,
+      visitPrepared,
+    }) => {
+      const figures = ["scenario=snapshot", "lesson=why-agree", "challenge=two-leaders"].map(block).join("");
+      await visitPrepared(`<div style="height: 3000px"></div>${figures}`);
+      await page.waitForLoadState();
+      await page.emulateMedia({ media: "print" });
+      await expect(page.locator("svg.qs:visible")).toHaveCount(3);
+      await expect(page.locator(".qs-caption b").first()).toHaveText(/\?$/);
+      await expect(page.locator("pre:visible")).toHaveCount(0);
+      expect(page.fetched.filter((path) => path.endsWith(".wasm"))).toEqual([]);
+    });
+  });
+}
