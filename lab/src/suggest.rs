@@ -16,7 +16,7 @@ pub fn nearest<'a>(word: &str, known_names: impl IntoIterator<Item = &'a str>) -
         let lowercase_name = name.to_lowercase();
         let is_prefix = lowercase_name.starts_with(&word);
         let distance = strsim::damerau_levenshtein(&word, &lowercase_name);
-        let max_distance = name.len().max(word.len()) / 2;
+        let max_distance = name.chars().count().max(word.chars().count()) / 2;
         if !is_prefix && distance > max_distance {
             return None;
         }

@@ -21,6 +21,9 @@ mod tests;
 /// The maximum length of a code span or a URL, in bytes. It bounds the search for an end that is missing.
 const MAX_TOKEN_BYTES: usize = 2_048;
 
+/// The maximum number of spans in the text of a link. Each has a copy of the URL, so a text with more loses its styles.
+const MAX_LINK_SPANS: usize = 32;
+
 /// The schemes that a link may have. None of them runs a script.
 const ALLOWED_SCHEMES: [&str; 3] = ["http", "https", "mailto"];
 
@@ -204,8 +207,8 @@ impl<'a> Parser<'a> {
         };
         let previous = previous.unwrap_or(' ');
         let next = after_run.chars().next().unwrap_or(' ');
-        // After these characters, an asterisk is an operator or a wildcard.
-        let can_open = !next.is_whitespace() && !is_in_word(previous) && !matches!(previous, ')' | ']' | '/');
+        let is_operator_or_wildcard = matches!(previous, ')' | ']' | '/') || (run == "*" && next == '.');
+        let can_open = !next.is_whitespace() && !is_in_word(previous) && !is_operator_or_wildcard;
         let can_close = !previous.is_whitespace() && !is_in_word(next);
 
         for (is_strong, width) in [(true, 2), (false, 1)] {
@@ -252,10 +255,12 @@ impl<'a> Parser<'a> {
             return self.push_literal("]");
         }
 
-        // Merging first keeps the number of copies of the URL small.
         let mut label = merge(self.parsed.spans.split_off(opener + 1));
         if label.is_empty() {
             label.push(Span { text: url.into(), ..Span::default() });
+        }
+        if label.len() > MAX_LINK_SPANS {
+            label = vec![Span { text: label.iter().map(|span| &*span.text).collect(), ..Span::default() }];
         }
         self.parsed.spans.truncate(opener);
         self.parsed.spans.extend(label.into_iter().map(|span| Span { href: Some(url.into()), ..span }));

@@ -5,6 +5,7 @@
 use quorumscope_core::types::Time;
 use quorumscope_lab::presentation::paper::PaperRuleKind;
 
+use super::cursor::to_record_time;
 use super::selection::Views;
 use super::stepper::is_breakpoint_hit;
 use super::{Effect, Laboratory};

@@ -92,6 +92,11 @@ fn unknown_terms_are_listed_outside_code() {
 }
 
 #[test]
+fn long_link_has_one_copy_of_its_url() {
+    assert_eq!(outline(&format!("[{}](b)", "`a` ".repeat(1_000))), format!("{{<b>:{}}}", "a ".repeat(1_000)));
+}
+
+#[test]
 fn plain_keeps_urls() {
     assert_eq!(plain("**See** [the `x` report](/a), https://b.org"), "See the x report (/a), https://b.org");
 }
