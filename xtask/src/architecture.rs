@@ -37,8 +37,9 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("quorumscope-analysis", &["quorumscope-core", "quorumscope-lab", "quorumscope-maelstrom"]),
     ("quorumscope-federation", &["quorumscope-core"]),
     ("quorumscope-federation-lab", &["quorumscope-core", "quorumscope-federation", "quorumscope-lesson"]),
-    ("quorumscope-wasm", &["quorumscope-core", "quorumscope-lab"]),
-    ("quorumscope-figure", &["quorumscope-core", "quorumscope-lab", "quorumscope-lesson"]),
+    ("quorumscope-catalogue", &["quorumscope-core", "quorumscope-lab", "quorumscope-lesson"]),
+    ("quorumscope-wasm", &["quorumscope-core", "quorumscope-lab", "quorumscope-catalogue"]),
+    ("quorumscope-figure", &["quorumscope-core", "quorumscope-lab", "quorumscope-lesson", "quorumscope-catalogue"]),
     ("quorumscope-web", &["quorumscope-core", "quorumscope-lab", "quorumscope-figure"]),
     (
         "quorumscope-analysis-page",

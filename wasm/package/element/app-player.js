@@ -65,6 +65,7 @@ function optionsOf(host, kind, source) {
     kind,
     source: isBlank(source) ? "" : source,
     protocol: host.protocol ?? "raft",
+    base: document.baseURI,
     nodes: host.nodes,
     seed: host.seed,
     debugger: host.debugger === "true" ? "" : host.debugger,

@@ -85,12 +85,11 @@ test("select() moves the control, and exports follow the selected value", async 
   expect(await figure.evaluate(({ selected, state, time }) => [selected, state, time])).toEqual(["2", "paused", 150]);
 });
 
-test("an invalid control, or an invalid scenario for one value, emits one error", async ({ page, visit }) => {
+test("an invalid control is an error, and a value with an invalid scenario is rejected", async ({ page, visit }) => {
   await visit(blockOf(SWITCH.replace("[2]", "2")));
   expect((await events(page, "error"))[0].message).toMatch(/^line 2: put exactly one value in brackets/);
   await visit(blockOf(SWITCH.replace("false | true", "maybe | true")));
   await page.getByRole("radio", { name: "1" }).click();
-  const errors = await events(page, "error");
-  expect(errors.length).toBe(1);
-  expect(errors[0].message).toMatch(/^Quorum size = 1: line 6/);
+  await says(page, /^line 6: Quorum size = 1: /);
+  await expect(page.getByRole("radio", { name: "2" })).toBeChecked();
 });
