@@ -33,11 +33,13 @@ use crate::types::{
 
 mod any;
 mod command;
+mod names;
 mod request;
 mod status;
 
 pub use any::{AnyHard, AnyMessage, Detail, Recordable};
 pub use command::{Addressing, Command, CommandOf, Direction, Ids, Translate};
+pub use names::{MAX_NAME_CHARS, NameError, Names, Zone};
 pub use request::{ClientOperation, OperationResult, RequestError};
 pub use status::{StatusChange, StatusTracker};
 
@@ -419,7 +421,7 @@ pub enum ConditionKind {
     /// A node's timer was fired early.
     Timeout,
     /// The latency of a node's disk changed.
-    DiskLatency,
+    DiskLatency(DiskSpeed),
     /// A node lost its disk.
     DiskLoss,
     /// An operator requested a leadership transfer.
@@ -470,6 +472,22 @@ pub struct StreamStart {
     pub clients: Vec<ClientId>,
     /// The seed of a simulated run.
     pub seed: Option<u64>,
+    /// The names of the nodes and clients, and the zones.
+    pub names: Names,
+    /// The disks that do not begin at normal speed.
+    pub slow_disks: Vec<(NodeId, DiskSpeed)>,
+}
+
+/// How a node's disk compares with the other disks of its cluster.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum DiskSpeed {
+    /// The disk has about the usual latency.
+    #[default]
+    Normal,
+    /// The disk's latency is well above the usual one.
+    Slow,
+    /// The disk completes no write.
+    Hung,
 }
 
 /// One end of a link.

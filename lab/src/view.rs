@@ -10,7 +10,8 @@ use std::sync::Arc;
 use quorumscope_core::entry::Entry;
 use quorumscope_core::protocol::Outcome;
 use quorumscope_core::record::{
-    AnyHard, AnyMessage, ClientOperation, EarlyAckOutcome, Endpoint, NodeStatus, OperationResult, Roster, Verdict,
+    AnyHard, AnyMessage, ClientOperation, DiskSpeed, EarlyAckOutcome, Endpoint, Names, NodeStatus, OperationResult,
+    Roster, Verdict,
 };
 use quorumscope_core::replica::epoch::EpochProof;
 use quorumscope_core::replica::evidence::{Conviction, Offence};
@@ -35,6 +36,8 @@ pub struct View {
     pub protocol: String,
     /// The name of the scenario or cluster.
     pub name: String,
+    /// The display names of the nodes and clients, and the zones.
+    pub names: Names,
     /// The initial voters, or the current ones if the protocol uses epochs. Empty if the records do not list them.
     pub voters: Vec<NodeId>,
     /// The newest epoch that an honest node has started, if the protocol has epochs.
@@ -85,7 +88,7 @@ pub struct Failure {
 /// The browser tabs of a live cluster. It is empty for all other runs.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct TabsView {
-    /// The nodes and clients that run in tabs, and their names.
+    /// The nodes and clients that run in tabs. [`View::names`] has their names.
     pub roster: Roster,
     /// The tabs' clients. Unlike `View::clients` they are not drawn, because a class has too many.
     pub clients: LiteMap<ClientId, ClientView>,
@@ -160,6 +163,8 @@ pub struct NodeView {
     pub incarnation: Incarnation,
     /// Whether the disk is blank: never formatted, or the replacement for a lost one.
     pub new_disk: bool,
+    /// The disk's current speed.
+    pub disk: DiskSpeed,
     /// The node's clock relative to global time.
     pub clock: ClockView,
     /// Role, term, commit index, timer, votes and replication progress. Empty while the node is down.

@@ -5,7 +5,7 @@
 // `Began` and `NodeState` only give the nodes and their initial logs. A `Compare` action ends each step.
 
 export const NOBODY = "nobody";
-const TRACE_VERSION = 14;
+const TRACE_VERSION = 15;
 
 /** The run uses something that the specification lacks. */
 export class NotCovered extends Error {}

@@ -65,11 +65,12 @@ pub(super) fn keep_nodes(scenario: &mut Scenario, count: usize) -> u64 {
     let nodes = scenario.nodes.clone();
     let is_kept = |node: &NodeId| nodes.contains(node);
     scenario.voters.retain(is_kept);
+    scenario.node_names.retain(|(node, _)| is_kept(node));
     scenario.node_overrides.retain(|overrides| is_kept(&overrides.node));
     for zone in &mut scenario.zones {
-        zone.retain(is_kept);
+        zone.nodes.retain(is_kept);
     }
-    scenario.zones.retain(|zone| !zone.is_empty());
+    scenario.zones.retain(|zone| !zone.nodes.is_empty());
 
     for step in &mut scenario.steps {
         if let Some(StepCommand::Partition(Groups::Listed(groups))) = &mut step.command {

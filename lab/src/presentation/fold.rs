@@ -9,7 +9,9 @@ use quorumscope_core::sim::lowest_changed_index;
 use std::sync::Arc;
 
 use quorumscope_core::event::Event;
-use quorumscope_core::record::{AnyHard, Body, EarlyAckOutcome, Endpoint, NodeState, NodeStatus, Record, Verdict};
+use quorumscope_core::record::{
+    AnyHard, Body, ConditionKind, EarlyAckOutcome, Endpoint, Names, NodeState, NodeStatus, Record, Verdict, Zone,
+};
 use quorumscope_core::snapshot::LogBase;
 use quorumscope_core::storage::Hard as _;
 use quorumscope_core::storage::{Write, apply_to_log};
@@ -26,6 +28,12 @@ const MAX_ITEMS: usize = 65_536;
 
 /// The maximum number of cut links in a view, enough for all directed links between 256 nodes.
 const MAX_CUT_LINKS: usize = 65_536;
+
+/// The maximum number of named nodes, and of named clients. No scenario has more.
+const MAX_NAMES: usize = 1_024;
+
+/// The maximum number of zones, and of nodes in one zone. No scenario has more.
+const MAX_ZONED_NODES: usize = 128;
 
 impl View {
     /// Applies one record.
@@ -47,6 +55,15 @@ impl View {
                 }
                 for client in began.clients.iter().take(MAX_ITEMS) {
                     self.clients.entry(*client).or_default();
+                }
+                for (id, speed) in &began.slow_disks {
+                    if let Some(node) = self.nodes.get_mut(id) {
+                        node.disk = *speed;
+                    }
+                }
+                // The names of tabs come from the roster.
+                if self.tabs.roster.tabs.is_empty() {
+                    self.set_names(&began.names);
                 }
             }
             Body::RequestSent { client, number, to, operation, attempt } => {
@@ -122,7 +139,7 @@ impl View {
                 // The gap may hide deliveries and drops, which would leave messages in flight forever.
                 self.messages.clear();
             }
-            Body::Roster(roster) => self.tabs.set_roster(roster),
+            Body::Roster(roster) => self.set_roster(roster),
             Body::Ended => self.ended = true,
             Body::Started { .. }
             | Body::ClockChanged { .. }
@@ -132,6 +149,7 @@ impl View {
             | Body::WriteBegan(_)
             | Body::Status(_)
             | Body::Halted { .. }
+            | Body::ConditionChanged { kind: ConditionKind::DiskLatency(_), .. }
             | Body::BecameByzantine { .. }
             | Body::NodeState(_)
             | Body::Crashed { .. }
@@ -145,6 +163,23 @@ impl View {
         }
         if !self.tabs.roster.tabs.is_empty() {
             self.fold_attacks(record);
+        }
+    }
+
+    /// Adopts the valid names, and the zones as far as they are disjoint sets of this view's nodes.
+    fn set_names(&mut self, names: &Names) {
+        let is_valid = |name: &String| Names::check(name).is_ok();
+        self.names = Names {
+            nodes: names.nodes.iter().filter(|(_, name)| is_valid(name)).take(MAX_NAMES).cloned().collect(),
+            clients: names.clients.iter().filter(|(_, name)| is_valid(name)).take(MAX_NAMES).cloned().collect(),
+            zones: Vec::new(),
+        };
+        for zone in names.zones.iter().take(MAX_ZONED_NODES) {
+            let mut nodes = small_sort::distinct(zone.nodes.iter().take(MAX_ZONED_NODES).copied());
+            nodes.retain(|node| self.nodes.contains_key(node) && self.names.zone_index(*node).is_none());
+            if !nodes.is_empty() {
+                self.names.zones.push(Zone { name: zone.name.clone().filter(is_valid), nodes });
+            }
         }
     }
 
@@ -331,6 +366,7 @@ impl NodeView {
             Body::Halted { .. } => self.liveness = Liveness::Halted,
             Body::NodeState(state) => self.resynchronize(state),
             Body::Crashed { survived } => self.crash(*survived),
+            Body::ConditionChanged { kind: ConditionKind::DiskLatency(speed), .. } => self.disk = *speed,
             Body::Paused => self.liveness = Liveness::Paused,
             Body::Resumed => self.liveness = Liveness::Up,
             // `View::fold` forwards no other record kinds.

@@ -24,6 +24,7 @@ fn faulty_run() -> Vec<Record> {
         rules: Switches::all_on(),
         signer: Default::default(),
         zones: Vec::new(),
+        names: Default::default(),
         nodes,
         clients: vec![ClientSetup { workload, ..ClientSetup::manual(ClientId(1)) }],
         seed: 7,

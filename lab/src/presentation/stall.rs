@@ -61,8 +61,8 @@ impl View {
         let mut text = if members.is_joint() {
             text!(
                 "A decision needs a majority of {new} and a majority of {old}, but too few are available.",
-                new = self.tabs.display_names(&members.voters),
-                old = self.tabs.display_names(&members.outgoing)
+                new = self.names.list(&members.voters),
+                old = self.names.list(&members.outgoing)
             )
         } else {
             text!(
@@ -88,8 +88,8 @@ impl View {
             let affected: Vec<NodeId> =
                 unavailable.iter().filter(|(_, obstacle)| *obstacle == reason).map(|(node, _)| *node).collect();
             if !affected.is_empty() {
-                let with = self.tabs.display_name(Endpoint::Node(*best_connected_voter));
-                text.push_str(&text!(template, nodes = self.tabs.display_names(&affected), with));
+                let with = self.names.node(*best_connected_voter);
+                text.push_str(&text!(template, nodes = self.names.list(&affected), with));
             }
         }
         Some(text)

@@ -4,12 +4,11 @@
 
 use quorumscope_core::event::Event;
 use quorumscope_core::protocols::pbft::{self, PrePrepareRejection, ViewChangeReason};
-use quorumscope_core::record::{Body, Endpoint, Record, Roster, Verdict};
+use quorumscope_core::record::{Body, Endpoint, Names, Record, Roster, Verdict};
 use quorumscope_core::replica::evidence;
 use quorumscope_core::types::{ClientId, NodeId, RequestNumber, Time, TimeDelta};
 use quorumscope_core::wire::MAX_MEMBERS;
 
-use super::view_model::client_name;
 use crate::protocols::replica::describe::describe_offence;
 use crate::view::{NodeView, Rejection, RejectionReason, TabsView, View};
 
@@ -24,45 +23,6 @@ impl TabsView {
     #[must_use]
     pub fn contains(&self, node: NodeId) -> bool {
         self.roster.tabs.iter().any(|(tab, _)| *tab == node)
-    }
-
-    /// The name that the user of a tab has chosen, if any.
-    #[must_use]
-    pub fn name(&self, endpoint: Endpoint) -> Option<&str> {
-        let name = match endpoint {
-            Endpoint::Node(node) => {
-                let (_, name) = self.roster.tabs.iter().find(|(tab, _)| *tab == node)?;
-                name
-            }
-            Endpoint::Client(client) => {
-                let (_, name) = self.roster.clients.iter().find(|(id, _)| *id == client)?;
-                name
-            }
-        };
-        if name.is_empty() { None } else { Some(name.as_str()) }
-    }
-
-    /// The name that the picture shows: that of a tab's user or of a simulated client, or else the ID.
-    #[must_use]
-    pub fn display_name(&self, endpoint: Endpoint) -> String {
-        let simulated_name = if let Endpoint::Client(client) = endpoint { client_name(client) } else { None };
-        self.name(endpoint).or(simulated_name).map_or_else(|| endpoint.to_string(), String::from)
-    }
-
-    /// The display names of `nodes`, separated by commas.
-    pub(crate) fn display_names(&self, nodes: &[NodeId]) -> String {
-        let names: Vec<String> = nodes.iter().map(|node| self.display_name(Endpoint::Node(*node))).collect();
-        names.join(", ")
-    }
-
-    pub(super) fn set_roster(&mut self, roster: &Roster) {
-        self.roster.clone_from(roster);
-        self.roster.tabs.truncate(MAX_MEMBERS);
-        self.roster.clients.truncate(MAX_MEMBERS);
-        let mut previous_clients = core::mem::take(&mut self.clients);
-        for (client, _) in &self.roster.clients {
-            self.clients.insert(*client, previous_clients.remove(client).unwrap_or_default());
-        }
     }
 
     fn record_rejection(&mut self, at: Time, rejecter: Endpoint, from: NodeId, reason: RejectionReason) {
@@ -85,10 +45,10 @@ impl TabsView {
 }
 
 impl Rejection {
-    /// Returns what was rejected, and why. Both texts call a tab by the name in `tabs`.
+    /// Returns what was rejected, and why.
     #[must_use]
-    pub fn describe(&self, tabs: &TabsView) -> (String, String) {
-        let from = tabs.display_name(Endpoint::Node(self.from));
+    pub fn describe(&self, names: &Names) -> (String, String) {
+        let from = names.node(self.from);
         let (subject, reason) = match &self.reason {
             RejectionReason::InvalidSignature => ("A message from", "a signature in it is invalid".into()),
             RejectionReason::ConflictingPrePrepare => {
@@ -108,6 +68,20 @@ impl Rejection {
 }
 
 impl View {
+    pub(super) fn set_roster(&mut self, roster: &Roster) {
+        let tabs = &mut self.tabs;
+        tabs.roster.clone_from(roster);
+        tabs.roster.tabs.truncate(MAX_MEMBERS);
+        tabs.roster.clients.truncate(MAX_MEMBERS);
+        let mut previous_clients = core::mem::take(&mut tabs.clients);
+        for (client, _) in &tabs.roster.clients {
+            tabs.clients.insert(*client, previous_clients.remove(client).unwrap_or_default());
+        }
+
+        self.names.nodes = tabs.roster.tabs.iter().filter(|(_, name)| !name.is_empty()).cloned().collect();
+        self.names.clients = tabs.roster.clients.iter().filter(|(_, name)| !name.is_empty()).cloned().collect();
+    }
+
     /// Applies a record that may end an attack or reject a message.
     pub(super) fn fold_attacks(&mut self, record: &Record) {
         let node = record.node.and_then(|id| Some((id, self.nodes.get_mut(&id)?)));
@@ -194,10 +168,10 @@ mod tests {
 
     #[test]
     fn display_name_falls_back_to_id() {
-        let tabs = view_with_tabs().tabs;
-        assert_eq!(tabs.display_names(&[1, 2, 3, 4].map(NodeId)), "n1, n4, n3, Ada");
+        let names = view_with_tabs().names;
+        assert_eq!(names.list(&[1, 2, 3, 4].map(NodeId)), "n1, n4, n3, Ada");
         let clients = [PHONE, ClientId(1), ClientId(99)];
-        assert_eq!(clients.map(|client| tabs.display_name(Endpoint::Client(client))), ["Zoë", "Ann", "c99"]);
+        assert_eq!(clients.map(|client| names.client(client)), ["Zoë", "Ann", "c99"]);
     }
 
     #[test]

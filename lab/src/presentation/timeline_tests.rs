@@ -23,6 +23,7 @@ fn run_with_crashes() -> Simulation {
         rules: Switches::all_on(),
         signer: Default::default(),
         zones: Vec::new(),
+        names: Default::default(),
         nodes,
         clients: vec![ClientSetup { workload: Some(workload), ..ClientSetup::manual(ClientId(1)) }],
         seed: 5,

@@ -3,6 +3,7 @@
 //! There is no separate schema. The parser reads the text with a placeholder at the caret, and its error holds the
 //! names that it accepts there. An error that the parser meets first leaves nothing to complete.
 
+use super::file::quote;
 use super::{Scenario, ScenarioError, ScenarioErrorKind};
 use crate::suggest::LIST_ALL_QUERY;
 
@@ -42,7 +43,8 @@ pub fn completions(text_before: &str, text_after: &str) -> Vec<String> {
 
 /// Quotes `name`, unless it can be written as a bare key.
 fn to_token(name: String, is_key: bool) -> String {
-    if is_key && !name.contains('.') { name } else { format!("\"{name}\"") }
+    let is_bare = name.bytes().all(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_'));
+    if is_key && is_bare { name } else { quote(&name) }
 }
 
 /// Whether the error says that a key exists already, or has another type than its header gives it.

@@ -48,6 +48,7 @@ mod wait_tests;
 mod workload_tests;
 
 use quorumscope_core::internal::small_sort;
+use quorumscope_core::record::Names;
 use quorumscope_core::rules::{Rule, Switches};
 use quorumscope_core::types::{ClientId, LogIndex, NodeId, Time, TimeDelta};
 
@@ -100,6 +101,8 @@ impl Scenario {
             nodes: nodes.clone(),
             voters: nodes,
             zones: Vec::new(),
+            node_names: Vec::new(),
+            client_names: Vec::new(),
             seed,
             until: DEFAULT_UNTIL,
             network: Network::default(),
@@ -130,6 +133,16 @@ impl Scenario {
         file::write::scenario_to_toml(self)
     }
 
+    /// The names of the scenario's nodes and clients, and its zones.
+    #[must_use]
+    pub fn names(&self) -> Names {
+        let mut names =
+            Names { nodes: self.node_names.clone(), clients: self.client_names.clone(), zones: self.zones.clone() };
+        names.nodes.retain(|(node, _)| self.nodes.contains(node));
+        names.clients.retain(|(id, _)| self.clients.iter().any(|client| client.id == *id));
+        names
+    }
+
     /// The run's initial setup.
     #[must_use]
     pub fn setup(&self) -> Setup {
@@ -139,15 +152,16 @@ impl Scenario {
         }
 
         let mut zones = Vec::new();
-        for (zone, nodes) in (0..).zip(&self.zones) {
-            for node in nodes {
-                zones.push((*node, zone));
+        for (index, zone) in (0..).zip(&self.zones) {
+            for node in &zone.nodes {
+                zones.push((*node, index));
             }
         }
         small_sort::sort(&mut zones, |a, b| a < b);
 
         Setup {
             name: self.name.clone(),
+            names: self.names(),
             protocol: self.protocol,
             settings: self.settings.clone(),
             voters: small_sort::distinct(self.voters.iter().copied()),

@@ -7,8 +7,10 @@ use quorumscope_core::machine::any::{AnyMachine, MachineKind};
 use quorumscope_core::machine::kv::KeyValue;
 use quorumscope_core::machine::session::{Payload, Sessions};
 use quorumscope_core::protocol::ReadConsistency;
+use quorumscope_core::record::{DiskSpeed, Names};
 use quorumscope_core::replica::Signers;
 use quorumscope_core::rules::Switches;
+use quorumscope_core::sim::HUNG_LATENCY;
 use quorumscope_core::sim::TRUE_RATE_PPM;
 use quorumscope_core::types::{ClientId, LogIndex, NodeId, RequestNumber, Term, TimeDelta, WallTime};
 
@@ -18,11 +20,19 @@ use crate::adversary::ClientAttack;
 use crate::keys::{Keys, Scheme};
 use crate::protocols::{ProtocolName, Settings};
 
+/// A disk is slow if its mean latency is at least this many times the cluster's.
+const SLOW_DISK_FACTOR: u64 = 4;
+
+/// A disk with a lower mean latency is not slow, however fast the others are.
+const MIN_SLOW_DISK_LATENCY: TimeDelta = TimeDelta::from_millis(5);
+
 /// The initial configuration of a simulation run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Setup {
     /// The run's name.
     pub name: String,
+    /// The display names and the zones to draw. They do not affect the run.
+    pub names: Names,
     /// The consensus protocol to run.
     pub protocol: ProtocolName,
     /// The protocol settings.
@@ -378,6 +388,32 @@ pub(crate) fn check_range(setting: &'static str, (min, max): (TimeDelta, TimeDel
 }
 
 impl Setup {
+    /// Compares a disk's range of sync latencies with the cluster's.
+    pub(crate) fn disk_speed(&self, latency: (TimeDelta, TimeDelta)) -> DiskSpeed {
+        let mean = |(low, high): (TimeDelta, TimeDelta)| low.0.midpoint(high.0);
+        let threshold = mean(self.disk).saturating_mul(SLOW_DISK_FACTOR).max(MIN_SLOW_DISK_LATENCY.0);
+        if latency.0 >= HUNG_LATENCY {
+            DiskSpeed::Hung
+        } else if mean(latency) >= threshold {
+            DiskSpeed::Slow
+        } else {
+            DiskSpeed::Normal
+        }
+    }
+
+    /// The disks that do not begin at normal speed.
+    pub(crate) fn slow_disks(&self) -> Vec<(NodeId, DiskSpeed)> {
+        let mut slow_disks = Vec::new();
+        for node in &self.nodes {
+            let overrides = self.node_overrides.iter().find(|overrides| overrides.node == *node);
+            let speed = self.disk_speed(overrides.and_then(|overrides| overrides.disk).unwrap_or(self.disk));
+            if speed != DiskSpeed::Normal {
+                slow_disks.push((*node, speed));
+            }
+        }
+        slow_disks
+    }
+
     /// Checks that the setup can run.
     ///
     /// # Errors

@@ -10,6 +10,7 @@ use quorumscope_core::sim::lowest_changed_index;
 use quorumscope_core::types::{LogIndex, NodeId, RequestNumber};
 
 use super::NodeRef;
+use super::Setup;
 use super::network::{Flight, Packet};
 use super::protocol::SimProtocol;
 use super::world::{SimNode, World};
@@ -23,9 +24,10 @@ impl<P: SimProtocol> World<P> {
             last: Some(self.recorder.last_id()),
             protocol: P::name(&self.config).into(),
             name: self.setup.name.clone(),
+            names: self.setup.names.clone(),
             voters: self.voters().to_vec(),
             epoch: self.epoch,
-            nodes: small_sort::map(self.nodes.iter().map(|node| (node.id, node_view(node)))),
+            nodes: small_sort::map(self.nodes.iter().map(|node| (node.id, node_view(node, &self.setup)))),
             clients: small_sort::map(self.clients.iter().map(|client| (client.setup.id, client.view.clone()))),
             messages: small_sort::map(
                 self.links.iter().map(|(_, flight)| ((flight.id, flight.copy), message_view(flight))),
@@ -94,7 +96,7 @@ fn message_view<M: Clone + Into<AnyMessage>>(flight: &Flight<M>) -> MessageView 
     }
 }
 
-fn node_view<P: SimProtocol>(node: &SimNode<P>) -> NodeView {
+fn node_view<P: SimProtocol>(node: &SimNode<P>, setup: &Setup) -> NodeView {
     let disk = &node.disk;
     let writing = disk.pending.iter().map(|pending| pending.write.without_snapshot_data());
     let (base, log) = match node.protocol() {
@@ -134,6 +136,7 @@ fn node_view<P: SimProtocol>(node: &SimNode<P>) -> NodeView {
         hard: node.hard_state().cloned().map(Into::into),
         durable_hard: disk.has_hard.then(|| disk.image.hard.clone().into()),
         writing: writing.collect(),
+        disk: setup.disk_speed(disk.latency),
         writing_since: disk.pending_since(),
         waiting: small_sort::map(waiting),
         state: if has_state { Some((node.applied(), node.machine().digest())) } else { None },

@@ -42,6 +42,7 @@ fn lossy_raft_setup(seed: u64) -> Setup {
         rules: Switches::all_on(),
         signer: Default::default(),
         zones: Vec::new(),
+        names: Default::default(),
         nodes,
         clients: vec![client(1), ClientSetup { workload: Some(workload), ..client(2) }],
         seed,

@@ -323,6 +323,8 @@ where
                 voters: P::voters(&self.config).to_vec(),
                 clients: self.clients.iter().map(|client| client.setup.id).collect(),
                 seed: Some(self.setup.seed),
+                names: self.setup.names.clone(),
+                slow_disks: self.setup.slow_disks(),
             })
         });
 

@@ -15,8 +15,8 @@ use quorumscope_core::protocols::raft::{
     Message, ReadIndex, ReadIndexReply, ReadToken, RequestVote, RequestVoteReply, TimeoutNow,
 };
 use quorumscope_core::record::{
-    AnyHard, AnyMessage, ClientOperation, ConditionKind, DropReason, Endpoint, NodeState, NodeStatus, OperationResult,
-    Progress, RequestError, Role, StreamStart, Timer, TimerKind, TransferProgress, Verdict,
+    AnyHard, AnyMessage, ClientOperation, ConditionKind, DiskSpeed, DropReason, Endpoint, Names, NodeState, NodeStatus,
+    OperationResult, Progress, RequestError, Role, StreamStart, Timer, TimerKind, TransferProgress, Verdict, Zone,
 };
 use quorumscope_core::rng::Rng;
 use quorumscope_core::snapshot::{Snapshot, SnapshotMeta};
@@ -163,6 +163,12 @@ fn bodies() -> Vec<Body> {
         voters: vec![NODE],
         clients: vec![ClientId(1)],
         seed: Some(LARGE_NUMBER),
+        names: Names {
+            nodes: vec![(NODE, "etcd-1".into())],
+            clients: vec![(ClientId(1), "Zoë".into())],
+            zones: vec![Zone { name: Some("us-east".into()), nodes: vec![NODE] }],
+        },
+        slow_disks: vec![(NODE, DiskSpeed::Hung)],
     };
     let base = snapshot_meta().base();
     let snapshot = Some(snapshot_meta());
@@ -222,7 +228,7 @@ fn bodies() -> Vec<Body> {
         Body::Paused,
         Body::Resumed,
         Body::LinksCut { cut: vec![(Endpoint::Node(NODE), Endpoint::Client(client))] },
-        Body::ConditionChanged { kind: ConditionKind::DiskLatency, text: "slow disk".into() },
+        Body::ConditionChanged { kind: ConditionKind::DiskLatency(DiskSpeed::Slow), text: "slow disk".into() },
         Body::Decided { index: LogIndex(1), term: Term(1) },
         Body::Violated { property: "p".into(), detail: "d".into() },
         Body::Gap { missing: None },

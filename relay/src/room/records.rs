@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::time::Instant;
 
 use bytes::Bytes;
-use quorumscope_core::record::{Body, ConditionKind, DropReason, Record, StreamStart};
+use quorumscope_core::record::{Body, ConditionKind, DropReason, Names, Record, StreamStart};
 use quorumscope_core::types::{MonoTime, NodeId, RecordId, Time};
 use quorumscope_core::wire::{ClusterInfo, ErrorCode, Frame, Problem, RELAY, RecordBatch, Records, Role};
 
@@ -151,5 +151,5 @@ impl RoomState {
 
 fn stream_start(cluster: &ClusterInfo) -> StreamStart {
     let ClusterInfo { protocol, name, nodes, voters, clients, .. } = cluster.clone();
-    StreamStart { protocol, name, nodes, voters, clients, seed: None }
+    StreamStart { protocol, name, nodes, voters, clients, seed: None, names: Names::default(), slow_disks: Vec::new() }
 }

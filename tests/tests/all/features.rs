@@ -207,7 +207,9 @@ const CASES: [Case; 75] = [
     ("members", "no joint configuration", |scenario| scenario.rules_off.push(Rule::JointConsensus)),
     ("members", "no automatic exit from the joint configuration", |scenario| scenario.rules_off.push(Rule::AutoLeave)),
     ("zones", "no zones", |scenario| scenario.zones.clear()),
-    ("zones", "all in one zone", |scenario| scenario.zones = vec![scenario.nodes.clone()]),
+    ("zones", "all in one zone", |scenario| {
+        scenario.zones = vec![quorumscope_core::record::Zone::unnamed(scenario.nodes.clone())]
+    }),
     ("edge", "no subscription", |scenario| {
         scenario.steps.retain(|step| !matches!(step.command, Some(StepCommand::Subscribe { .. })));
     }),

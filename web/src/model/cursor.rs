@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use quorumscope_core::entry::{Entry, EntryKind};
-use quorumscope_core::record::{Body, Record, StreamStart};
+use quorumscope_core::record::{Body, DiskSpeed, Record, StreamStart};
 use quorumscope_core::types::{LogIndex, NodeId, Term, Time};
 use quorumscope_lab::presentation::chart::{Chart, Charts};
 use quorumscope_lab::presentation::explanation::committed::{CommitSupport, commit_support};
@@ -294,7 +294,8 @@ impl Cursor {
             Some(_) | None => return records_from(0).cloned().collect(),
         };
 
-        let View { protocol, name, nodes, voters, clients, .. } = &*self.view;
+        let View { protocol, name, nodes, voters, clients, names, .. } = &*self.view;
+        let disks = nodes.iter().map(|(id, node)| (*id, node.disk));
         let header = StreamStart {
             protocol: protocol.clone(),
             name: name.clone(),
@@ -302,6 +303,8 @@ impl Cursor {
             voters: voters.clone(),
             clients: clients.keys().copied().collect(),
             seed: None,
+            names: names.clone(),
+            slow_disks: disks.filter(|(_, speed)| *speed != DiskSpeed::Normal).collect(),
         };
         let bodies = [Body::Began(header), Body::Gap { missing: Some(first_kept) }];
         let prefix = records_from(first_kept - PREFIX_LEN).zip(bodies).map(|(record, body)| Record {

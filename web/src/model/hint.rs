@@ -66,7 +66,7 @@ fn stopped_member_hint(view: &View, capabilities: Capabilities, device: Device) 
 }
 
 fn name(view: &View, node: NodeId) -> String {
-    literal(&view.tabs.display_name(Endpoint::Node(node)))
+    literal(&view.names.node(node))
 }
 
 #[cfg(test)]
@@ -132,6 +132,7 @@ mod tests {
     fn hint_calls_a_tab_by_its_name() {
         let mut view = cluster("raft", 3, &[1, 2, 3]);
         view.tabs.roster.tabs.push((NodeId(2), "Ada".into()));
+        view.names.nodes.clone_from(&view.tabs.roster.tabs);
         assert_eq!(hint(&view), words::close_leaders_tab("Ada"));
     }
 }

@@ -26,7 +26,7 @@ pub fn request_list(view: &Shared<View>) -> Html {
         let (class, symbol) = outcome_style(status.glyph);
         html! {
             <li {class}>
-                <b>{ view.tabs.name(Endpoint::Client(client)).unwrap_or(words::PRESENTER) }</b>
+                <b>{ view.names.given(Endpoint::Client(client)).unwrap_or(words::PRESENTER) }</b>
                 <code>{ status.request }</code>
                 <span><i aria-hidden="true">{ symbol }</i>{ status.state }</span>
             </li>
@@ -42,11 +42,11 @@ pub fn request_list(view: &Shared<View>) -> Html {
 /// The recent rejections, from the records of honest nodes and their clients.
 pub fn rejection_table(view: &Shared<View>) -> Html {
     let row = |rejection: &Rejection| {
-        let (subject, reason) = rejection.describe(&view.tabs);
+        let (subject, reason) = rejection.describe(&view.names);
         html! {
             <tr>
                 <th scope="row">{ subject }</th>
-                <td>{ words::endpoint_list(&rejection.by, &view.tabs) }</td>
+                <td>{ words::endpoint_list(&rejection.by, &view.names) }</td>
                 <td>{ reason }</td>
             </tr>
         }

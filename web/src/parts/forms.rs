@@ -94,7 +94,7 @@ fn operation_row(client: ClientId, operation: &OperationView, props: &ClientsPro
         glyph = Some(Glyph::Minus);
     }
     let (class, symbol) = outcome_style(glyph);
-    let sender = props.view.tabs.name(Endpoint::Client(client)).map(|name| format!("{name}: "));
+    let sender = props.view.names.given(Endpoint::Client(client)).map(|name| format!("{name}: "));
     let outcome = match &operation.completion {
         Some((completed_at, _, result)) => {
             // The outcome of a command with an early response is known only after that response, so show no duration.

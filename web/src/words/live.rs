@@ -1,9 +1,8 @@
 //! Text for a live cluster: connecting, what to try, browser tabs, and warnings about stale or missing records.
 
-use quorumscope_core::record::Endpoint;
+use quorumscope_core::record::{Endpoint, Names};
 use quorumscope_core::types::Time;
 use quorumscope_lab::protocols::ProtocolName;
-use quorumscope_lab::view::TabsView;
 
 use super::inspector::format_time;
 use crate::model::live::{PeriodKind, SlowMotionPeriod};
@@ -136,12 +135,12 @@ pub const REJECTION_COLUMNS: [&str; 3] = ["Rejected", "by", "because"];
 
 /// Lists the nodes and clients that have rejected something.
 #[must_use]
-pub fn endpoint_list(endpoints: &[Endpoint], tabs: &TabsView) -> String {
+pub fn endpoint_list(endpoints: &[Endpoint], names: &Names) -> String {
     /// The honest replicas of a class of seven all fit.
     const MAX_LISTED: usize = 6;
     let name = |endpoint: &Endpoint| match endpoint {
-        Endpoint::Node(_) => tabs.display_name(*endpoint),
-        Endpoint::Client(_) => format!("client {}", tabs.display_name(*endpoint)),
+        Endpoint::Node(_) => names.endpoint(*endpoint),
+        Endpoint::Client(_) => format!("client {}", names.endpoint(*endpoint)),
     };
     let listed = endpoints.iter().take(MAX_LISTED).map(name).collect::<Vec<_>>().join(", ");
     if endpoints.len() > MAX_LISTED { format!("{listed} and {} more", endpoints.len() - MAX_LISTED) } else { listed }

@@ -4,7 +4,7 @@
 //! lasting state such as a partition, or the current write. The first two and the lasting states come from the view.
 
 use quorumscope_core::membership::Membership;
-use quorumscope_core::record::{Detail, Endpoint, Role};
+use quorumscope_core::record::{Detail, Role};
 use quorumscope_core::types::{LogIndex, NodeId, Time};
 
 use super::observation::{Kind, Observation, Slot, Topic};
@@ -493,7 +493,7 @@ fn fill(template: &str, step: &Observation, view: &View) -> String {
             "others" => list_names(view, &step.others),
             "count" => step.others.len().text(),
             "votes" => Count::Votes(step.others.len()).text(),
-            "client" => view.tabs.display_name(Endpoint::Client(step.request?.0)),
+            "client" => view.names.client(step.request?.0),
             "term" => step.slot.term.text(),
             "previous" => step.slot.term.0.saturating_sub(1).text(),
             "number" => step.slot.number.text(),
@@ -560,13 +560,13 @@ fn leader_title(protocol: ProtocolName) -> &'static str {
 }
 
 fn name(view: &View, node: NodeId) -> String {
-    view.tabs.display_name(Endpoint::Node(node))
+    view.names.node(node)
 }
 
 /// Formats a list of nodes as `n3, n4 and n5`.
 fn list_names(view: &View, nodes: &[NodeId]) -> String {
     match nodes.split_last() {
-        Some((last, earlier)) if !earlier.is_empty() => view.tabs.display_names(earlier) + " and " + &name(view, *last),
-        Some(_) | None => view.tabs.display_names(nodes),
+        Some((last, earlier)) if !earlier.is_empty() => view.names.list(earlier) + " and " + &name(view, *last),
+        Some(_) | None => view.names.list(nodes),
     }
 }

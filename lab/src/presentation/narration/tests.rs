@@ -469,6 +469,7 @@ fn values_that_look_like_ids_keep_their_text() {
     let position = run.timeline.len();
     let mut view = run.timeline.view_at(position).clone();
     view.tabs.roster.tabs = (1..=3).map(|id| (NodeId(id), "Ada".into())).collect();
+    view.names.nodes.clone_from(&view.tabs.roster.tabs);
     let committed = run.narrator.writes.iter().rfind(|write| write.kind == Kind::Committed).expect("a commit");
     assert_eq!(caption::headline(committed, &view, run.conditions), "Ada committed c1=n2");
 }

@@ -236,7 +236,7 @@ pub fn byzantine_voters(view: &View) -> Option<ByzantineVoters> {
     }
     let too_many = nodes.len() > quorum.max_faulty() as usize;
     let subject_template = if nodes.len() == 1 { "{nodes} is Byzantine" } else { "{nodes} are Byzantine" };
-    let subject = text!(subject_template, nodes = view.tabs.display_names(&nodes));
+    let subject = text!(subject_template, nodes = view.names.list(&nodes));
     let template = if too_many {
         "{they}, but only {most} of {voters} can be tolerated: no guarantee holds, and honest nodes may disagree."
     } else {

@@ -7,6 +7,7 @@
 mod command;
 mod expect;
 
+use quorumscope_core::record::{Endpoint, Zone};
 use quorumscope_core::rules::Rule;
 use quorumscope_core::types::{ClientId, LogIndex, NodeId, Time, TimeDelta};
 
@@ -39,7 +40,11 @@ pub struct Scenario {
     /// The initial voters, sorted. The other nodes are not members until they are added.
     pub voters: Vec<NodeId>,
     /// The zones; a node is in at most one.
-    pub zones: Vec<Vec<NodeId>>,
+    pub zones: Vec<Zone>,
+    /// The nodes that have a name, sorted. An entry for a node that is not in `nodes` has no effect.
+    pub node_names: Vec<(NodeId, String)>,
+    /// The clients that have a name, in the order of `clients`. An entry for another client has no effect.
+    pub client_names: Vec<(ClientId, String)>,
     /// The seed for all random choices.
     pub seed: u64,
     /// When the run ends.
@@ -165,6 +170,15 @@ impl Selector {
         match word.parse::<NodeId>() {
             Ok(node) => Self::Node(node),
             Err(_) => Self::Bound(word.into()),
+        }
+    }
+}
+
+impl From<Endpoint> for Selector {
+    fn from(endpoint: Endpoint) -> Self {
+        match endpoint {
+            Endpoint::Node(node) => Self::Node(node),
+            Endpoint::Client(client) => Self::Client(client),
         }
     }
 }

@@ -6,12 +6,13 @@
 use quorumscope_core::record::Endpoint;
 use quorumscope_core::types::NodeId;
 
+use super::scope::Scope;
 use super::value::{Result, Value};
 use crate::adversary::{Attack, check_effective, check_targeted};
 use crate::scenario::{Scenario, Selector, Step, StepCommand, vocabulary};
 
 pub(super) fn check_attacks(step: Value<'_>) -> Result<()> {
-    let protocol = step.names.protocol;
+    let protocol = step.scope.protocol;
     if !protocol.is_bft() {
         return Err(step.error(&format!("{} has no Byzantine nodes: it tolerates only crashes", protocol.name())));
     }
@@ -52,7 +53,7 @@ pub(super) fn check_victims(
 
     let Some(byzantine) = byzantine.iter().map(node_id).collect::<Option<Vec<_>>>() else { return Ok(()) };
     // After a membership change, a node that is not yet a voter may receive messages from the first twin.
-    let honest_nodes: Vec<NodeId> = step.names.nodes.iter().filter(|node| !byzantine.contains(node)).copied().collect();
+    let honest_nodes: Vec<NodeId> = step.scope.nodes.iter().filter(|node| !byzantine.contains(node)).copied().collect();
     let mut victims = Vec::new();
     for victim in against {
         match victim {
@@ -70,10 +71,12 @@ pub(super) fn check_victims(
 
 /// Checks that each Byzantine node is a voter or may be promoted by a step.
 pub(super) fn check_nodes_are_voters(step: Value<'_>, scenario: &Scenario) -> Result<()> {
+    let scope = Scope::defined_by(scenario);
     for value in step.require("node")?.items() {
-        let Selector::Node(node) = Selector::from_word(value.text()?) else { continue };
+        let Selector::Node(node) = scope.selector(value.text()?) else { continue };
         if !scenario.voters.contains(&node) && !scenario.steps.iter().any(|step| may_promote(step, node)) {
             let help = "choose a voter, or promote it in a \"members\" step";
+            let node = scope.names.node(node);
             let message = format!("{node} is never a voter in this scenario, so its attacks have no effect: {help}");
             return Err(value.error(&message));
         }

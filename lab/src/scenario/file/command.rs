@@ -168,7 +168,7 @@ pub(super) fn read_command(value: Value<'_>) -> Result<StepCommand> {
         }
         "read" => {
             let Read { client, to, consistency, .. } = Read::deserialize(value)?;
-            let query = value.require("key")?.parse(|key| AnyCommand::lookup(value.names.machine, key))?.encode();
+            let query = value.require("key")?.parse(|key| AnyCommand::lookup(value.scope.machine, key))?.encode();
             let consistency = consistency.unwrap_or(ReadConsistency::Index);
             match client {
                 Some(client) => {

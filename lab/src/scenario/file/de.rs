@@ -48,7 +48,7 @@ impl<'de> Deserializer<'de> for Value<'_> {
 
     /// Bytes are a command of the scenario's state machine.
     fn deserialize_byte_buf<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
-        let command = self.parse(|text| AnyCommand::parse(self.names.machine, text))?;
+        let command = self.parse(|text| AnyCommand::parse(self.scope.machine, text))?;
         visitor.visit_bytes(&command.encode())
     }
 

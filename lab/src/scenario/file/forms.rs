@@ -9,7 +9,7 @@ use bytes::Bytes;
 use quorumscope_core::machine::any::{AnyCommand, MachineKind};
 use quorumscope_core::machine::kv;
 use quorumscope_core::record::Role;
-use quorumscope_core::types::{ClientId, LogIndex, TimeDelta};
+use quorumscope_core::types::{ClientId, LogIndex, NodeId, TimeDelta};
 use serde::de::{Error as _, IntoDeserializer as _, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
@@ -27,28 +27,28 @@ pub(crate) const NOBODY: &str = "nobody";
 /// Validates `value` against the named form. Returns `Some` if the value is represented by a number, and `None` if
 /// serde should deserialize it.
 pub(super) fn check_form(value: Value<'_>, form: &str) -> value::Result<Option<u64>> {
-    let names = value.names;
+    let scope = value.scope;
     let toml = value.toml();
     let is_empty = toml.as_array().is_some_and(|list| list.is_empty());
     Ok(match form {
         "duration" => Some(value.duration()?.0),
         "chance" => Some(value.probability_ppm()?.into()),
         "clock rate" => Some(value.clock_rate()?.into()),
-        "client" => Some(value.parse(|word| names.parse_client(word))?.0),
-        "role" => Some(value.parse(|word| vocabulary::parse_role(names.protocol, word))? as u64),
+        "client" => Some(value.parse(|word| scope.parse_client(word))?.0),
+        "role" => Some(value.parse(|word| vocabulary::parse_role(scope.protocol, word))? as u64),
         "range" => value.range().map(|_| None)?,
-        "node" => value.parse(|word| names.parse_node(word)).map(|_| None)?,
-        "end" => value.parse(|word| names.parse_selector(word)).map(|_| None)?,
-        "kind" => value.parse(|word| vocabulary::check_message_kind(names.protocol, word)).map(|_| None)?,
-        "counter" => value.parse(|word| vocabulary::check_counter(names.protocol, word)).map(|_| None)?,
+        "node" => value.parse(|word| scope.parse_node(word)).map(endpoint_number)?,
+        "end" => value.parse(|word| scope.parse_selector(word)).map(endpoint_number)?,
+        "kind" => value.parse(|word| vocabulary::check_message_kind(scope.protocol, word)).map(|_| None)?,
+        "counter" => value.parse(|word| vocabulary::check_counter(scope.protocol, word)).map(|_| None)?,
         "property" if value.text()? == properties::ANY => Some(0),
-        "property" => value.parse(|word| vocabulary::property(names.protocol, word)).map(|_| None)?,
+        "property" => value.parse(|word| vocabulary::property(scope.protocol, word)).map(|_| None)?,
         "groups" => value.list("groups such as [[\"n1\", \"n2\"], [\"rest\"]]").map(|_| None)?,
         "ttl" if value.duration()? == TimeDelta(0) => {
             return Err(value.error("ttl must be positive, such as \"2s\"; to remove the key, use delete"));
         }
         "ttl" => Some(value.duration()?.0),
-        "key" if names.machine != MachineKind::Kv => {
+        "key" if scope.machine != MachineKind::Kv => {
             return Err(value.error("set, get and delete require machine = \"kv\": use command = \"…\""));
         }
         "key" if value.text()?.is_empty() => return Err(value.error("a key must not be empty")),
@@ -63,6 +63,24 @@ pub(super) fn check_form(value: Value<'_>, form: &str) -> value::Result<Option<u
         "or nobody" if toml.as_str() == Some(NOBODY) => Some(0),
         "or empty" if is_empty => Some(0),
         _ => None,
+    })
+}
+
+/// Represents a node or a client by a number, because only [`check_form`] can resolve a name. Nodes are numbered as in
+/// [`ClientId`]. Returns `None` for the other selectors, whose text is enough.
+fn endpoint_number(selector: Selector) -> Option<u64> {
+    match selector {
+        Selector::Node(node) => Some(ClientId::NODES + u64::from(node.0)),
+        Selector::Client(client) => Some(client.0),
+        _ => None,
+    }
+}
+
+fn read_selector<'de, D: Deserializer<'de>>(input: D, form: &'static str) -> Result<Selector, D::Error> {
+    Ok(match read_checked::<String, _>(input, form)? {
+        Checked::Number(number @ ClientId::NODES..) => Selector::Node(NodeId((number - ClientId::NODES) as u32)),
+        Checked::Number(number) => Selector::Client(ClientId(number)),
+        Checked::Value(word) => Selector::from_word(&word),
     })
 }
 
@@ -244,10 +262,13 @@ fn read_links<'de, D: Deserializer<'de>>(input: D) -> Result<Links, D::Error> {
 
 /// Selectors that may name clients.
 pub(crate) fn ends<'de, D: Deserializer<'de>>(input: D) -> Result<Targets, D::Error> {
-    #[derive(Deserialize)]
-    #[serde(rename = "end")]
-    struct End(String);
-    Ok(Vec::<End>::deserialize(input)?.iter().map(|end| Selector::from_word(&end.0)).collect())
+    struct End(Selector);
+    impl<'de> Deserialize<'de> for End {
+        fn deserialize<D: Deserializer<'de>>(input: D) -> Result<Self, D::Error> {
+            read_selector(input, "end").map(Self)
+        }
+    }
+    Ok(Vec::<End>::deserialize(input)?.into_iter().map(|end| end.0).collect())
 }
 
 pub(crate) fn maybe_empty<'de, D: Deserializer<'de>>(input: D) -> Result<Targets, D::Error> {
@@ -275,7 +296,7 @@ pub(crate) fn term<'de, D: Deserializer<'de>>(input: D) -> Result<Comparison, D:
 
 impl<'de> Deserialize<'de> for Selector {
     fn deserialize<D: Deserializer<'de>>(input: D) -> Result<Self, D::Error> {
-        read_or_default(input, "node").map(|word: String| Self::from_word(&word))
+        read_selector(input, "node")
     }
 }
 

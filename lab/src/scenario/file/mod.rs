@@ -16,6 +16,7 @@ mod de;
 mod examples;
 pub(super) mod forms;
 mod names;
+mod scope;
 mod ser;
 pub(super) mod setup;
 pub(super) mod steps;
@@ -26,7 +27,8 @@ use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
 use super::{ProtocolName, Scenario, ScenarioError, ScenarioErrorKind};
-use names::Names;
+use scope::Scope;
+pub(super) use ser::quote;
 use value::Value;
 
 /// The maximum size of a scenario file, far above that of any hand-written or generated run.
@@ -61,8 +63,8 @@ pub fn read_document<T>(text: &str, read: impl FnOnce(Value<'_>) -> value::Resul
     }
     let table = DeTable::parse(text).map_err(|error| syntax_error(text, &error))?;
     let tree = Spanned::new(0..0, DeValue::Table(table.into_inner()));
-    let names = Names::defined_by(&Scenario::new(ProtocolName::ALL[0], 1, 1));
-    let root = Value { tree: &tree, name: "a scenario", names: &names, outer_keys: &[] };
+    let scope = Scope::defined_by(&Scenario::new(ProtocolName::ALL[0], 1, 1));
+    let root = Value { tree: &tree, name: "a scenario", scope: &scope, outer_keys: &[] };
     read(root).map_err(|error| value_error(text, error))
 }
 

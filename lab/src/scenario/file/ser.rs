@@ -32,7 +32,7 @@ pub(super) fn toml_list(items: impl Iterator<Item = String>) -> String {
 }
 
 /// Quotes and escapes `text` as a single-line TOML string.
-pub(super) fn quote(text: &str) -> String {
+pub(crate) fn quote(text: &str) -> String {
     let mut quoted = String::with_capacity(text.len() + 2);
     quoted.push('"');
     for character in text.chars() {

@@ -6,11 +6,13 @@ use quorumscope_core::entry::DurabilityClass;
 use quorumscope_core::internal::small_sort;
 use quorumscope_core::machine::any::MachineKind;
 use quorumscope_core::protocol::ReadConsistency;
+use quorumscope_core::record::{Endpoint, Zone};
 use quorumscope_core::rules::Rule;
 use quorumscope_core::types::{ClientId, LogIndex, NodeId, Term, Time, TimeDelta};
 use serde::Deserialize;
 
-use super::names::Names;
+use super::names;
+use super::scope::Scope;
 use super::value::{Error, Result, Value};
 use crate::adversary::ClientAttack;
 use crate::keys::Scheme;
@@ -53,8 +55,9 @@ pub(crate) const TOP_LEVEL_KEYS: [&str; 24] = [
 ];
 
 /// The keys of `[[client]]`.
-pub(crate) const CLIENT_KEYS: [&str; 18] = [
+pub(crate) const CLIENT_KEYS: [&str; 19] = [
     "id",
+    "name",
     "driver",
     "one_off",
     "operations",
@@ -104,7 +107,7 @@ pub(crate) fn settings_keys(protocol: ProtocolName) -> Vec<&'static str> {
 
 /// The keys of `[node.n2]`.
 pub(crate) fn node_keys(protocol: ProtocolName) -> Vec<&'static str> {
-    let mut keys = vec!["disk", "low_space", "skew", "drift", "term", "voted_for", "restart"];
+    let mut keys = vec!["name", "disk", "low_space", "skew", "drift", "term", "voted_for", "restart"];
     keys.append(&mut restart_keys(protocol));
     keys
 }
@@ -120,21 +123,21 @@ pub(super) fn read_setup(document: Value<'_>, scenario: &mut Scenario) -> Result
     let protocol_value = document.require("protocol")?;
     scenario.protocol =
         vocabulary::protocol(protocol_value.text()?).map_err(|error| protocol_value.wrap_unprefixed(error))?;
-    scenario.nodes = document.require("nodes")?.nodes()?;
+    names::read_nodes(document, scenario)?;
     scenario.voters = scenario.nodes.clone();
-    let names = &Names::defined_by(scenario);
+    let scope = &Scope::defined_by(scenario);
 
     // In the order of `TOP_LEVEL_KEYS`: the network needs the zones, and a node needs the common settings.
-    for value in (Value { names, ..document }).present_values(&TOP_LEVEL_KEYS) {
+    for value in (Value { scope, ..document }).present_values(&TOP_LEVEL_KEYS) {
         match value.name {
             "name" => scenario.name = value.text()?.into(),
             "about" => scenario.about = value.text()?.into(),
             "signer" => scenario.signer = read_signer(value)?,
             "voters" => scenario.voters = value.nodes()?,
-            "zones" => scenario.zones = value.zones()?,
+            "zones" => scenario.zones = names::read_zones(value)?,
             "seed" => scenario.seed = value.integer(Scenario::MAX_SEED)?,
             "until" => scenario.until = read_until(value)?,
-            "network" => scenario.network = read_network(value, scenario.zones.len())?,
+            "network" => scenario.network = read_network(value, &scenario.zones)?,
             "disk" => scenario.disk = value.range()?,
             "machine" => {
                 let index = value.one_of("machine", MachineKind::ALL.map(MachineKind::name).into())?;
@@ -145,7 +148,7 @@ pub(super) fn read_setup(document: Value<'_>, scenario: &mut Scenario) -> Result
             "apply_latency" => scenario.machine.apply_latency = Some(value.range()?),
             "max_backlog_bytes" => scenario.machine.max_backlog_bytes = Some(value.count()?),
             "protocol-config" => {
-                let table = value.table("[protocol-config]", &settings_keys(names.protocol))?;
+                let table = value.table("[protocol-config]", &settings_keys(scope.protocol))?;
                 scenario.settings = read_settings(table, Settings::default())?;
             }
             "logs" | "node" => read_node_overrides(value, scenario)?,
@@ -156,8 +159,10 @@ pub(super) fn read_setup(document: Value<'_>, scenario: &mut Scenario) -> Result
     scenario.node_overrides.retain(|overrides| *overrides != NodeSetup::new(overrides.node));
 
     let mut clients = Vec::new();
-    for value in (Value { names, ..document }).tables("client")? {
-        clients.push(read_client(value.table("a client", &CLIENT_KEYS)?, &clients)?);
+    for value in (Value { scope, ..document }).tables("client")? {
+        let client = read_client(value.table("a client", &CLIENT_KEYS)?, &clients)?;
+        names::read_client_name(value, client.id, scenario)?;
+        clients.push(client);
     }
     if !clients.is_empty() {
         scenario.clients = clients;
@@ -177,8 +182,12 @@ fn find_invalid_value<'a>(document: Value<'a>, scenario: &Scenario, error: &Setu
     match error {
         SetupError::UnknownVoter(_) => document.get("voters"),
         SetupError::InitialState(state_error) => {
-            let key = state_error.node.map_or_else(|| "committed".into(), |node| node.to_string());
-            document.present_values(&["logs", "node"]).iter().find_map(|table| table.get(&key))
+            let (id, name) = match state_error.node {
+                Some(node) => (node.to_string(), scenario.names().node(node)),
+                None => ("committed".into(), "committed".into()),
+            };
+            let tables = document.present_values(&["logs", "node"]);
+            tables.iter().find_map(|table| table.get(&id).or_else(|| table.get(&name)))
         }
         _ => {
             let mut clients = scenario.clients.iter().zip(document.get("client")?.items());
@@ -194,7 +203,7 @@ fn find_invalid_value<'a>(document: Value<'a>, scenario: &Scenario, error: &Setu
 }
 
 fn read_signer(value: Value<'_>) -> Result<Scheme> {
-    let protocol = value.names.protocol;
+    let protocol = value.scope.protocol;
     if !protocol.is_bft() {
         return Err(value
             .unprefixed_error(&format!("\"signer\" does not apply: {} nodes do not sign messages", protocol.name())));
@@ -212,7 +221,7 @@ fn read_until(value: Value<'_>) -> Result<Time> {
 }
 
 fn read_disabled_rules(table: Value<'_>) -> Result<Vec<Rule>> {
-    let protocol = table.names.protocol;
+    let protocol = table.scope.protocol;
     let mut disabled_rules = Vec::new();
     for value in table.entries()? {
         let rule = vocabulary::rule(value.name).map_err(|error| value.wrap_unprefixed(error))?;
@@ -231,12 +240,12 @@ fn read_disabled_rules(table: Value<'_>) -> Result<Vec<Rule>> {
     Ok(disabled_rules)
 }
 
-fn read_network(value: Value<'_>, zone_count: usize) -> Result<Network> {
+fn read_network(value: Value<'_>, zones: &[Zone]) -> Result<Network> {
     let table = value.table("[network]", &NETWORK_KEYS)?;
     let pairs = table.read("between", |pairs| pairs.list("pairs such as [{ zones = [1, 2], latency = \"40ms\" }]"))?;
     let mut between = Vec::new();
     for pair in pairs.unwrap_or_default() {
-        between.push(read_zone_latency(pair, zone_count, &between)?);
+        between.push(read_zone_latency(pair, zones, &between)?);
     }
     Ok(Network {
         latency: table.read("latency", Value::range)?.unwrap_or(Network::default().latency),
@@ -248,12 +257,13 @@ fn read_network(value: Value<'_>, zone_count: usize) -> Result<Network> {
 }
 
 /// Reads the latency between two zones. The file numbers zones from 1, and the result from 0.
-fn read_zone_latency(value: Value<'_>, zone_count: usize, earlier: &[ZoneLatency]) -> Result<ZoneLatency> {
+fn read_zone_latency(value: Value<'_>, zones: &[Zone], earlier: &[ZoneLatency]) -> Result<ZoneLatency> {
     let table = value.table("a pair of zones", &["zones", "latency"])?;
     let pair = table.require("zones")?;
     let [first, second] = pair.items()[..] else { return Err(pair.expected("two zones such as [1, 2]")) };
-    let first = first.count()?;
-    let second = second.count()?;
+    let first = read_zone_number(first, zones)?;
+    let second = read_zone_number(second, zones)?;
+    let zone_count = zones.len();
 
     let low = first.min(second);
     let high = first.max(second);
@@ -272,6 +282,15 @@ fn read_zone_latency(value: Value<'_>, zone_count: usize, earlier: &[ZoneLatency
     Ok(ZoneLatency { zones, latency: table.require("latency")?.range()? })
 }
 
+/// Reads a zone's name, or its number from 1.
+fn read_zone_number(value: Value<'_>, zones: &[Zone]) -> Result<u32> {
+    let zone_names: Vec<&str> = zones.iter().filter_map(|zone| zone.name.as_deref()).collect();
+    if zone_names.is_empty() || !value.toml().is_str() {
+        return value.count();
+    }
+    Ok(value.one_of("zone", zone_names)? as u32 + 1)
+}
+
 fn read_bandwidth(value: Value<'_>) -> Result<NonZeroU32> {
     NonZeroU32::new(value.count()?)
         .ok_or_else(|| value.error("expected at least 1 byte per second; to stop a link, cut it"))
@@ -279,7 +298,7 @@ fn read_bandwidth(value: Value<'_>) -> Result<NonZeroU32> {
 
 /// Overrides the settings in `all_settings` with the entries of `table`.
 fn read_settings(table: Value<'_>, mut all_settings: Settings) -> Result<Settings> {
-    let settings = all_settings.for_protocol_mut(table.names.protocol);
+    let settings = all_settings.for_protocol_mut(table.scope.protocol);
     if let Some(profile) = table.read("profile", Deserialize::deserialize)? {
         settings.set_profile(profile);
     }
@@ -295,7 +314,7 @@ fn read_settings(table: Value<'_>, mut all_settings: Settings) -> Result<Setting
             SettingField::Duration(duration) => *duration = value.duration()?,
             SettingField::Range(low, high) => (*low, *high) = value.range()?,
             SettingField::Fraction(ppm) => *ppm = value.probability_ppm()?,
-            SettingField::Zones(zones) => *zones = value.zones()?,
+            SettingField::Zones(zones) => *zones = value.unnamed_zones()?,
         }
     }
     settings.check().map_err(|error| table.error(&error))?;
@@ -316,14 +335,34 @@ fn read_node_overrides(value: Value<'_>, scenario: &mut Scenario) -> Result<()> 
     }
     let nodes: Vec<String> = scenario.nodes.iter().map(ToString::to_string).collect();
     let mut keys: Vec<&str> = nodes.iter().map(String::as_str).collect();
+    let node_names = &value.scope.names;
+    keys.extend(node_names.nodes.iter().map(|(_, name)| name.as_str()));
     if is_logs {
         keys.push("committed");
     }
     let table = value.table(value.name, &keys)?;
 
     scenario.committed = table.read("committed", LogIndex::deserialize)?.unwrap_or(scenario.committed);
-    for (overrides, key) in scenario.node_overrides.iter_mut().zip(keys) {
-        match table.get(key) {
+    for (overrides, id) in scenario.node_overrides.iter_mut().zip(keys) {
+        let by_id = table.get(id);
+        let by_name = match node_names.given(Endpoint::Node(overrides.node)) {
+            Some(name) if name != id => table.get(name),
+            Some(_) | None => None,
+        };
+        if let Some(by_name) = by_name {
+            // `node.n1.name` defines the name, so that key alone may stay under the ID.
+            let has_only_name = |value: Value<'_>| {
+                !is_logs && value.entries().is_ok_and(|entries| entries.iter().all(|entry| entry.name == "name"))
+            };
+            if by_id.is_some_and(|value| !has_only_name(value)) {
+                let message = format!("\"{}\" and {id} are the same node: use one of them", by_name.name);
+                return Err(by_name.unprefixed_error(&message));
+            }
+            if let Some(name) = by_name.get("name") {
+                return Err(name.error("this node already has a name: remove this line"));
+            }
+        }
+        match by_name.or(by_id) {
             Some(value) if is_logs => overrides.log = read_log(value)?,
             Some(value) => read_node(value, overrides, &scenario.settings)?,
             None => {}
@@ -348,7 +387,7 @@ fn read_log(value: Value<'_>) -> Result<Vec<Term>> {
 }
 
 fn read_node(value: Value<'_>, overrides: &mut NodeSetup, common_settings: &Settings) -> Result<()> {
-    let protocol = value.names.protocol;
+    let protocol = value.scope.protocol;
     let table = value.table("the per-node settings", &node_keys(protocol))?;
     for value in table.entries()? {
         match value.name {
@@ -379,7 +418,7 @@ fn read_node(value: Value<'_>, overrides: &mut NodeSetup, common_settings: &Sett
 
 /// Overrides `base` with the entries of `table`, and rejects settings that all nodes must share.
 fn read_node_settings(table: Value<'_>, base: &Settings) -> Result<Settings> {
-    let protocol = table.names.protocol;
+    let protocol = table.scope.protocol;
     for value in table.present_values(&restart_keys(protocol)) {
         if !base.for_protocol(protocol).may_differ(value.name) {
             return Err(value.error("all nodes must share this setting: move it to [protocol-config]"));
@@ -390,7 +429,7 @@ fn read_node_settings(table: Value<'_>, base: &Settings) -> Result<Settings> {
 
 fn read_candidate(value: Value<'_>) -> Result<NodeId> {
     let word = value.text()?;
-    let node = word.parse().ok().filter(|node| value.names.nodes.contains(node));
+    let node = value.scope.parse_node_id(word).ok().filter(|node| value.scope.nodes.contains(node));
     node.ok_or_else(|| value.error(&format!("\"{word}\" is not a node in this scenario")))
 }
 
@@ -403,6 +442,7 @@ fn read_client(table: Value<'_>, earlier_clients: &[ClientSetup]) -> Result<Clie
                 Selector::Client(id) => client.id = id,
                 other => return Err(value.error(&format!("\"{other}\" is not a client: expected c1, c2, …"))),
             },
+            ("name", _) => {}
             ("driver", _) => client.driver = value.flag()?,
             ("one_off", _) => client.one_off = value.flag()?,
             ("timeout", _) => client.timeout = value.duration()?,
@@ -415,7 +455,7 @@ fn read_client(table: Value<'_>, earlier_clients: &[ClientSetup]) -> Result<Clie
                 *workload = Some(Workload::endless(DEFAULT_KEY_COUNT, DEFAULT_THINK_TIME));
             }
             (key @ ("value_bytes" | "large_value_bytes" | "swaps"), Some(_))
-                if table.names.machine != MachineKind::Kv =>
+                if table.scope.machine != MachineKind::Kv =>
             {
                 return Err(value.unprefixed_error(&format!("\"{key}\" requires machine = \"kv\": remove this line")));
             }
@@ -437,7 +477,7 @@ fn read_client(table: Value<'_>, earlier_clients: &[ClientSetup]) -> Result<Clie
             ("takes_turns", Some(workload)) => {
                 let is_plain = *workload == Workload::new(workload.operations, DEFAULT_KEY_COUNT, workload.think)
                     && client.attacks.is_empty()
-                    && table.names.machine == MachineKind::Kv;
+                    && table.scope.machine == MachineKind::Kv;
                 workload.takes_turns = bool::deserialize(value)?;
                 if workload.takes_turns && !is_plain {
                     return Err(value.unprefixed_error(
@@ -475,7 +515,7 @@ fn read_consistency(value: Value<'_>) -> Result<Option<ReadConsistency>> {
 fn read_class(value: Value<'_>, client: &mut ClientSetup) -> Result<()> {
     value.one_of("class", vec!["mixed", "critical", "relaxed"])?;
     let class = value.text()?;
-    let protocol = value.names.protocol;
+    let protocol = value.scope.protocol;
     if class != "critical" && !protocol.supports(Feature::EarlyAcks) {
         return Err(value.error(&format!("{} has no early acknowledgements: remove this line", protocol.name())));
     }
@@ -492,7 +532,7 @@ fn read_class(value: Value<'_>, client: &mut ClientSetup) -> Result<()> {
 }
 
 fn read_client_attacks(value: Value<'_>) -> Result<Vec<ClientAttack>> {
-    let protocol = value.names.protocol;
+    let protocol = value.scope.protocol;
     if !protocol.is_bft() {
         return Err(value.error(&format!("{} has no Byzantine clients: it tolerates only crashes", protocol.name())));
     }

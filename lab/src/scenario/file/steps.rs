@@ -4,7 +4,7 @@ use quorumscope_core::types::{Term, Time, TimeDelta};
 use serde::Deserialize as _;
 
 use super::de::{Variant, variant_names};
-use super::names::Names;
+use super::scope::Scope;
 use super::value::{Result, Value};
 use super::{byzantine, command, forms};
 use crate::check::property::LINEARIZABILITY;
@@ -41,7 +41,7 @@ pub(crate) fn fact_keys() -> &'static [&'static str] {
 /// the time of the preceding step in the file.
 pub(super) fn read_steps_and_expectations(document: Value<'_>, scenario: &mut Scenario) -> Result<()> {
     let keys = step_keys();
-    let mut names = Names::defined_by(scenario);
+    let mut scope = Scope::defined_by(scenario);
 
     let mut tables = Vec::new();
     let mut at = Time(0);
@@ -49,16 +49,16 @@ pub(super) fn read_steps_and_expectations(document: Value<'_>, scenario: &mut Sc
         let table = value.table("a step", &keys)?;
         at = read_time(table, scenario.until)?.unwrap_or(at);
         let bindings = table.read("bind", Value::entries)?.unwrap_or_default();
-        names.bound_anywhere.extend(bindings.iter().map(|entry| entry.name.into()));
+        scope.bound_anywhere.extend(bindings.iter().map(|entry| entry.name.into()));
         let position = tables.partition_point(|(other_time, _)| *other_time <= at);
         tables.insert(position, (at, table));
     }
 
     let action_keys = &keys[STEP_TIMING_KEYS.len()..];
     for (at, table) in &tables {
-        let mut step = read_timing(Value { names: &names, ..*table }, *at)?;
-        names.bound.extend(step.bind.iter().map(|(name, _)| name.clone()));
-        read_action(Value { names: &names, ..*table }, action_keys, &mut step)?;
+        let mut step = read_timing(Value { scope: &scope, ..*table }, *at)?;
+        scope.bound.extend(step.bind.iter().map(|(name, _)| name.clone()));
+        read_action(Value { scope: &scope, ..*table }, action_keys, &mut step)?;
         scenario.steps.push(step);
     }
     for value in tables.iter().filter_map(|(_, table)| table.get("byzantine")) {
@@ -67,7 +67,7 @@ pub(super) fn read_steps_and_expectations(document: Value<'_>, scenario: &mut Sc
 
     for value in document.tables("expect")? {
         scenario.expect.push(read_expectation(
-            Value { names: &names, outer_keys: &EXPECTATION_TIME_KEYS, ..value },
+            Value { scope: &scope, outer_keys: &EXPECTATION_TIME_KEYS, ..value },
             scenario.until,
         )?);
     }
@@ -102,7 +102,11 @@ fn read_timing(table: Value<'_>, at: Time) -> Result<Step> {
         if entry.name.is_empty() || !matches!(Selector::from_word(entry.name), Selector::Bound(_)) {
             return Err(entry.unprefixed_error(&format!("\"{}\" is reserved; choose another name", entry.name)));
         }
-        bind.push((entry.name.to_owned(), entry.parse(|word| table.names.parse_selector(word))?));
+        if let Some(owner) = table.scope.names.find(entry.name) {
+            let message = format!("\"{}\" is already the name of {owner}; bind another name", entry.name);
+            return Err(entry.unprefixed_error(&message));
+        }
+        bind.push((entry.name.to_owned(), entry.parse(|word| table.scope.parse_selector(word))?));
     }
     quorumscope_core::internal::small_sort::sort(&mut bind, |(left, _), (right, _)| left < right);
     Ok(Step { at, after, wait, bind, command: None, expect: Vec::new() })
@@ -116,7 +120,7 @@ fn read_action(table: Value<'_>, keys: &[&str], step: &mut Step) -> Result<()> {
         [value] if value.name == "expect" => step.expect = read_facts(value, "a step's expectation")?,
         [value] => {
             let command = command::read_command(value)?;
-            let protocol = table.names.protocol;
+            let protocol = table.scope.protocol;
             if let Some(feature) = missing_feature(&command, protocol) {
                 return Err(table.error_at(value.name, &format!("{} has no {feature}", protocol.name())));
             }
@@ -155,7 +159,7 @@ fn read_facts(value: Value<'_>, name: &str) -> Result<Vec<Fact>> {
 }
 
 fn read_fact(value: Value<'_>) -> Result<Fact> {
-    let protocol = value.names.protocol;
+    let protocol = value.scope.protocol;
     let name = protocol.name();
     let message = match value.name {
         "vote" if !protocol.supports(Feature::Votes) => format!("{name} does not record leader votes"),
@@ -187,7 +191,7 @@ fn read_wait(table: Value<'_>) -> Result<Wait> {
 
 fn read_trigger_facts(value: Value<'_>) -> Result<Vec<Fact>> {
     if value.toml().is_str() {
-        return Ok(vec![value.parse(|text| parse_phrase(text, value.names))?]);
+        return Ok(vec![value.parse(|text| parse_phrase(text, value.scope))?]);
     }
     if let Some(Value { name, .. }) = value.present_values(&["invariant", "linearizable", "live"]).first() {
         let message = format!(
@@ -205,19 +209,32 @@ fn read_trigger_facts(value: Value<'_>) -> Result<Vec<Fact>> {
 }
 
 /// Parses a fact written as a short phrase.
-fn parse_phrase(text: &str, names: &Names) -> core::result::Result<Fact, ScenarioError> {
-    match text.split_whitespace().collect::<Vec<_>>()[..] {
+fn parse_phrase(text: &str, scope: &Scope) -> core::result::Result<Fact, ScenarioError> {
+    let mut words: Vec<&str> = text.split_whitespace().collect();
+    // A name may have several words. The longest one that leaves a predicate is the subject.
+    let mut subject = ("", 1);
+    for (_, name) in scope.names.all_given() {
+        let length = name.split_whitespace().count();
+        if length > subject.1 && length < words.len() && name.split_whitespace().eq(words[..length].iter().copied()) {
+            subject = (name, length);
+        }
+    }
+    if let (name, length @ 2..) = subject {
+        words.splice(..length, [name]);
+    }
+
+    match words[..] {
         ["no", "node", "leads"] => Ok(Fact::Leaders(0)),
         ["a", "node", "leads"] => Ok(Fact::Leaders(1)),
-        [selector, "leads"] => names.parse_node(selector).map(Fact::Leader),
+        [selector, "leads"] => scope.parse_node(selector).map(Fact::Leader),
         [selector, "is", "in", "term" | "view", number] => {
             let term = number.parse().ok().filter(|term| *term <= Term::MAX.0);
             let term = term.ok_or_else(|| format!("\"{number}\" is not a term"))?;
-            Ok(Fact::Term(Comparison { node: vec![names.parse_node(selector)?], is: Bound::Exactly(term) }))
+            Ok(Fact::Term(Comparison { node: vec![scope.parse_node(selector)?], is: Bound::Exactly(term) }))
         }
         [selector, "is", role] | [selector, "is", "a" | "an", role] => Ok(Fact::Role {
-            is: vocabulary::parse_role(names.protocol, role)?,
-            node: vec![names.parse_node(selector)?],
+            is: vocabulary::parse_role(scope.protocol, role)?,
+            node: vec![scope.parse_node(selector)?],
         }),
         _ => {
             let forms =

@@ -9,7 +9,7 @@ use toml::Spanned;
 use toml::de::DeValue;
 
 use super::examples::with_example;
-use super::names::Names;
+use super::scope::Scope;
 use crate::scenario::{MAX_NODES, ScenarioError, ScenarioErrorKind, units};
 use crate::sim::MAX_RATE_PPM;
 use crate::suggest::unknown_key;
@@ -47,7 +47,7 @@ pub struct Value<'a> {
     pub(super) tree: &'a Spanned<DeValue<'a>>,
     /// The name to use in errors: the value's key, or a description of a table.
     pub(super) name: &'a str,
-    pub(super) names: &'a Names,
+    pub(super) scope: &'a Scope,
     /// The keys of this table that an enclosing type reads.
     pub(super) outer_keys: &'a [&'a str],
 }
@@ -259,7 +259,7 @@ impl<'a> Value<'a> {
         Ok(ppm)
     }
 
-    /// Parses a node count or a list of node names into sorted IDs.
+    /// Parses a node count or a list of nodes into sorted IDs.
     pub(super) fn nodes(self) -> Result<Vec<NodeId>> {
         if self.toml().is_integer() {
             return match self.count()? {
@@ -269,36 +269,43 @@ impl<'a> Value<'a> {
         }
         let mut nodes = Vec::new();
         for name in self.list("a number of nodes, or a list such as [\"n1\", \"n2\"]")? {
-            nodes.push(name.parse(|word| word.parse::<NodeId>().map_err(|error| error.to_string()))?);
+            nodes.push(name.parse(|word| self.scope.parse_node_id(word))?);
         }
         let listed_count = nodes.len();
         let nodes = small_sort::distinct(nodes);
         match nodes.last() {
             None => Err(self.error("a run needs at least one node")),
-            Some(last) if last.0 > MAX_NODES => Err(self.error(&format!("node names must be n1 to n{MAX_NODES}"))),
+            Some(last) if last.0 > MAX_NODES => Err(self.error(&format!("node IDs must be n1 to n{MAX_NODES}"))),
             Some(_) if nodes.len() < listed_count => Err(self.error("a node is listed twice")),
             Some(_) => Ok(nodes),
         }
     }
 
-    /// Parses zones, which are disjoint lists of the scenario's nodes.
-    pub(super) fn zones(self) -> Result<Vec<Vec<NodeId>>> {
+    /// Parses a list of zones without names.
+    pub(super) fn unnamed_zones(self) -> Result<Vec<Vec<NodeId>>> {
         let shape = "zones such as [[\"n1\", \"n2\"], [\"n3\"]]";
-        let mut zones: Vec<Vec<NodeId>> = Vec::new();
-        for zone in self.list(shape)? {
-            zone.list(shape)?;
+        self.disjoint_node_lists(&self.list(shape)?, shape)
+    }
+
+    /// Parses `zones`, the values in this list or table, as disjoint lists of the scenario's nodes.
+    pub(super) fn disjoint_node_lists(self, zones: &[Self], shape: &str) -> Result<Vec<Vec<NodeId>>> {
+        let mut lists: Vec<Vec<NodeId>> = Vec::new();
+        for zone in zones {
+            if zone.list(shape)?.is_empty() {
+                return Err(zone.error("a zone needs at least one node"));
+            }
             let nodes = zone.nodes()?;
             for node in &nodes {
-                if !self.names.nodes.contains(node) {
+                if !self.scope.nodes.contains(node) {
                     let message = format!("{} names {node}, which is not one of the nodes", self.name);
-                    return Err(Error::new(Some(zone.tree.span().start), message));
+                    return Err(zone.unprefixed_error(&message));
                 }
-                if zones.iter().any(|other| other.contains(node)) {
-                    return Err(zone.error(&format!("{node} is in two zones")));
+                if lists.iter().any(|other| other.contains(node)) {
+                    return Err(zone.error(&format!("{} is in two zones", self.scope.names.node(*node))));
                 }
             }
-            zones.push(nodes);
+            lists.push(nodes);
         }
-        Ok(zones)
+        Ok(lists)
     }
 }

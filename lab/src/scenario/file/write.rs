@@ -3,6 +3,7 @@
 //! The form is canonical: reading the text gives the same scenario again. Defaults are left out, so that a file shows
 //! only its own settings.
 
+use quorumscope_core::record::{Endpoint, Names, Zone};
 use quorumscope_core::types::{NodeId, Time, TimeDelta};
 
 use super::command;
@@ -118,13 +119,13 @@ impl TomlWriter {
                 SettingField::Duration(duration) => duration_toml(*duration),
                 SettingField::Range(low, high) => range_toml((*low, *high)),
                 SettingField::Fraction(ppm) => format_ppm(*ppm),
-                SettingField::Zones(lists) => zones_toml(lists),
+                SettingField::Zones(lists) => toml_list(lists.iter().map(|nodes| node_list_toml(nodes))),
             };
             self.write_key(key, value);
         }
     }
 
-    fn write_node_overrides(&mut self, scenario: &Scenario) {
+    fn write_node_overrides(&mut self, scenario: &Scenario, names: &Names) {
         self.begin_table("logs");
         for setup in &scenario.node_overrides {
             let terms: Vec<String> = setup.log.iter().map(to_inline_toml).collect();
@@ -132,8 +133,10 @@ impl TomlWriter {
         }
         self.write_key_if(scenario.committed.0 > 0, "committed", to_inline_toml(&scenario.committed));
 
-        for setup in &scenario.node_overrides {
-            self.begin_table(&format!("node.{}", setup.node));
+        for node in &scenario.nodes {
+            self.begin_table(&format!("node.{node}"));
+            self.write_key("name", names.given(Endpoint::Node(*node)).map(quote).unwrap_or_default());
+            let Some(setup) = scenario.node_overrides.iter().find(|setup| setup.node == *node) else { continue };
             self.write_key("disk", setup.disk.map(range_toml).unwrap_or_default());
             self.write_key("low_space", setup.low_space.map(range_toml).unwrap_or_default());
             self.write_key_if(setup.skew > TimeDelta(0), "skew", duration_toml(setup.skew));
@@ -152,10 +155,11 @@ impl TomlWriter {
         }
     }
 
-    fn write_client(&mut self, client: &ClientSetup) {
+    fn write_client(&mut self, client: &ClientSetup, names: &Names) {
         let default = ClientSetup::manual(client.id);
         self.begin_table("[client]");
         self.write_key("id", quote(&client.id.to_string()));
+        self.write_key("name", names.given(Endpoint::Client(client.id)).map(quote).unwrap_or_default());
         self.write_key_if(client.driver, "driver", "true".into());
         self.write_key_if(client.one_off, "one_off", "true".into());
         if let Some(workload) = client.workload {
@@ -227,17 +231,18 @@ impl TomlWriter {
 }
 
 pub(crate) fn scenario_to_toml(scenario: &Scenario) -> String {
+    let names = scenario.names();
     let mut writer = TomlWriter::default();
     writer.write_top_level_keys(scenario);
     writer.write_network(&scenario.network);
     writer.write_protocol_config(scenario);
-    writer.write_node_overrides(scenario);
+    writer.write_node_overrides(scenario, &names);
     writer.begin_table("rules");
     for rule in &scenario.rules_off {
         writer.write_key(&quote(rule.name()), "false".into());
     }
     for client in &scenario.clients {
-        writer.write_client(client);
+        writer.write_client(client, &names);
     }
 
     let mut previous_time = Time(0);
@@ -340,8 +345,13 @@ fn node_list_toml(nodes: &[NodeId]) -> String {
     toml_list(nodes.iter().map(|node| quote(&node.to_string())))
 }
 
-fn zones_toml(zones: &[Vec<NodeId>]) -> String {
-    toml_list(zones.iter().map(|zone| node_list_toml(zone)))
+/// A table if all zones have names, and otherwise a list.
+fn zones_toml(zones: &[Zone]) -> String {
+    let entry = |zone: &Zone| Some(format!("{} = {}", quote(zone.name.as_ref()?), node_list_toml(&zone.nodes)));
+    match zones.iter().map(entry).collect::<Option<Vec<_>>>() {
+        Some(entries) => inline_table(&entries),
+        None => toml_list(zones.iter().map(|zone| node_list_toml(&zone.nodes))),
+    }
 }
 
 pub(super) fn range_toml((low, high): (TimeDelta, TimeDelta)) -> String {

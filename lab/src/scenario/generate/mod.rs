@@ -22,6 +22,7 @@ use quorumscope_core::machine::any::{AnyCommand, MachineKind};
 use quorumscope_core::machine::kv::Operation;
 use quorumscope_core::protocol::ReadConsistency;
 use quorumscope_core::protocols::raft::Rule;
+use quorumscope_core::record::Zone;
 use quorumscope_core::rng::Rng;
 use quorumscope_core::types::{ClientId, NodeId, Time, TimeDelta};
 
@@ -130,8 +131,8 @@ fn schedule_faults(mut scenario: Scenario, plan: &FaultPlan) -> Scenario {
     }
     if plan.zones && variation.zones {
         let (odd_nodes, even_nodes) = scenario.nodes.iter().partition(|node| node.0 % 2 == 1);
-        scenario.zones = vec![odd_nodes, even_nodes];
-        scenario.zones.retain(|zone| !zone.is_empty());
+        scenario.zones = vec![Zone::unnamed(odd_nodes), Zone::unnamed(even_nodes)];
+        scenario.zones.retain(|zone| !zone.nodes.is_empty());
     }
 
     let fault_free_at = fault_free_at(&scenario);

@@ -7,8 +7,10 @@ use std::hash::Hash;
 use std::sync::Arc;
 
 use quorumscope_core::protocol::Input;
-use quorumscope_core::record::{Body, Command, ConditionKind, DropReason, NodeState, NodeStatus, StatusTracker};
-use quorumscope_core::sim::{Clock, HUNG_LATENCY};
+use quorumscope_core::record::{
+    Body, Command, ConditionKind, DiskSpeed, DropReason, NodeState, NodeStatus, StatusTracker,
+};
+use quorumscope_core::sim::Clock;
 use quorumscope_core::snapshot::LogBase;
 use quorumscope_core::storage::DiskImage;
 use quorumscope_core::types::{LogIndex, NodeId, Term, TimeDelta};
@@ -216,15 +218,15 @@ impl<P: SimProtocol> World<P> {
             self.queue.push(at, Event::Synced { node: event_index(index), incarnation: sim_node.incarnation });
         }
 
-        let is_hung = latency.0 >= HUNG_LATENCY;
+        let speed = self.setup.disk_speed(latency);
         self.coverage.disk_faults += 1;
-        let text = if is_hung {
+        let text = if speed == DiskSpeed::Hung {
             self.coverage.hung_disks += 1;
             format!("the disk of {node} hangs")
         } else {
             format!("disk of {node}: {} to {} ms", format_millis(latency.0), format_millis(latency.1))
         };
-        self.record_condition(Some(index), ConditionKind::DiskLatency, text);
+        self.record_condition(Some(index), ConditionKind::DiskLatency(speed), text);
         Ok(())
     }
 

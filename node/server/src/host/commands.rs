@@ -11,7 +11,7 @@ use quorumscope_core::event::{ChangeRejection, TransferRejection};
 use quorumscope_core::machine::kv::Operation;
 use quorumscope_core::membership::MembershipChange;
 use quorumscope_core::protocol::{OperatorResponse, ReadConsistency};
-use quorumscope_core::record::{Body, Command, ConditionKind, Direction, Endpoint};
+use quorumscope_core::record::{Body, Command, ConditionKind, Direction, DiskSpeed, Endpoint};
 use quorumscope_core::types::{NodeId, TimeDelta};
 use quorumscope_core::wire::{ErrorCode, Problem};
 
@@ -164,12 +164,12 @@ impl HostLoop {
 
     fn set_disk_delay(&mut self, node: NodeId, delay: TimeDelta) -> Result<(), Problem> {
         hosted_node(&mut self.nodes, node)?.store.set_delay(Duration::from_micros(delay.0));
-        let text = match delay.0 / 1_000 {
-            0..=FULL_SPEED_DELAY_MS => format!("the disk of {node} runs at full speed"),
-            HUNG_DELAY_MS.. => format!("the disk of {node} hangs"),
-            millis => format!("the disk of {node} waits {millis} ms before each write"),
+        let (speed, text) = match delay.0 / 1_000 {
+            0..=FULL_SPEED_DELAY_MS => (DiskSpeed::Normal, format!("the disk of {node} runs at full speed")),
+            HUNG_DELAY_MS.. => (DiskSpeed::Hung, format!("the disk of {node} hangs")),
+            millis => (DiskSpeed::Slow, format!("the disk of {node} waits {millis} ms before each write")),
         };
-        self.record(Some(node), None, Body::ConditionChanged { kind: ConditionKind::DiskLatency, text });
+        self.record(Some(node), None, Body::ConditionChanged { kind: ConditionKind::DiskLatency(speed), text });
         Ok(())
     }
 

@@ -29,6 +29,7 @@ fn main() {
                 rules: Switches::all_on(),
                 signer: Default::default(),
                 zones: Vec::new(),
+                names: Default::default(),
                 nodes: node_ids,
                 clients: (1..=3).map(client).collect(),
                 seed,

@@ -16,6 +16,7 @@ const NAMES: [&str; 4] = ["Ada", "Grace", "Leslie", "Barbara"];
 fn classroom_with_conflict() -> (View, Vec<Shape>) {
     let mut view = run_timeline("pbft-two-faced-primary/3", 600).view_at(u64::MAX).clone();
     view.tabs.roster.tabs = view.nodes.keys().copied().zip(NAMES.map(String::from)).collect();
+    view.names.nodes.clone_from(&view.tabs.roster.tabs);
     let details = Details { entries: true, ..Details::default() };
     let space = Space { font_size: 14.0, ..Size { width: 986.0, height: 520.0 }.into() };
     let picture = ClusterPicture::new(&view, Layout::new(space, &details.participants(&view)), details, false);

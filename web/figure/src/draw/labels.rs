@@ -131,7 +131,7 @@ fn shown_lines(view: &View, shape: &NodeShape, layout: &Layout, content: LabelCo
     if !has_notes || details.entries {
         lines.retain(|line| line.class != "role note");
     }
-    if let Some(name) = view.tabs.name(Endpoint::Node(shape.id))
+    if let Some(name) = view.names.given(Endpoint::Node(shape.id))
         && !name.is_empty()
     {
         let font = font(FOREGROUND, layout.space.font_size * 1.3).bold();

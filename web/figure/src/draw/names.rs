@@ -73,7 +73,7 @@ fn draw_node_name(
     let is_convicted = view.convicted.contains_key(&id);
     let conviction_mark = if is_convicted { "§" } else { "" };
     let prefix = if is_wide { conviction_mark } else { "" };
-    let name = match view.tabs.name(Endpoint::Node(id)) {
+    let name = match view.names.given(Endpoint::Node(id)) {
         Some(tab_name) if is_wide => name_font.fit(&format!("{prefix}{tab_name}"), max_width),
         Some(_) | None => format!("{prefix}{id}"),
     };

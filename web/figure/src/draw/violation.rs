@@ -158,7 +158,7 @@ fn closest_pair(conflict: &Conflict, layout: &Layout) -> Option<(Point, Point)> 
 
 /// Describes `conflict` in one line of `banner`, with as much of each value as fits.
 fn describe_disagreement(view: &View, conflict: &Conflict, details: Details, banner: Bounds, font: Font) -> String {
-    let name = |node: &NodeId| view.tabs.name(Endpoint::Node(*node)).map_or_else(|| node.to_string(), String::from);
+    let name = |node: &NodeId| view.names.given(Endpoint::Node(*node)).map_or_else(|| node.to_string(), String::from);
     let nodes = |side: &ConflictSide| Vec::from_iter(side.nodes.iter().map(name)).join(", ");
     // The first entry that differs need not be the one that wrote the values in the picture.
     if details.values && !details.commits {

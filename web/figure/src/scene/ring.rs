@@ -135,7 +135,7 @@ pub fn nodes(view: &View, layout: &Layout) -> Vec<NodeShape> {
             is_byzantine: node.is_byzantine,
             second_face_side: view.equivocation(*id).map(|equivocation| second_face_side(&equivocation, layout)),
             is_tab: view.tabs.contains(*id),
-            has_name: view.tabs.name(Endpoint::Node(*id)).is_some(),
+            has_name: view.names.given(Endpoint::Node(*id)).is_some(),
             conviction: view_model::conviction_display(view, *id).map(|verdict| verdict.text),
             conflict_label: conflict.as_ref().and_then(|conflict| conflict_label(conflict, *id)),
             threat: view_model::threat_display(view, node),
