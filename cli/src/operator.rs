@@ -4,7 +4,7 @@
 //! responds. In the Byzantine protocols, all honest replicas reach the same result and share one line. The report also
 //! lists nodes that wait for an operator after losing their disk. None of these fails the run.
 
-use quorumscope_core::record::{Body, Record};
+use quorumscope_core::record::{Body, Names, Record};
 use quorumscope_core::types::{NodeId, Time};
 use quorumscope_lab::presentation::explanation;
 use quorumscope_lab::presentation::operator::OperatorOutcome;
@@ -44,7 +44,7 @@ pub fn is_response(record: &Record, step_records: &[Record]) -> bool {
 }
 
 /// Returns the responses to operator requests in chronological order. [`is_response`] selects the `records`.
-pub fn response_reports(records: &[Record], protocol: ProtocolName) -> Vec<ResponseReport> {
+pub fn response_reports(records: &[Record], protocol: ProtocolName, names: &Names) -> Vec<ResponseReport> {
     let mut groups: Vec<OutcomeGroup<'_>> = Vec::new();
     for record in records {
         let (Some(node), Some(outcome)) = (record.node, OperatorOutcome::from_record(record)) else { continue };
@@ -61,7 +61,7 @@ pub fn response_reports(records: &[Record], protocol: ProtocolName) -> Vec<Respo
             None => groups.push(OutcomeGroup { record, outcome, nodes: vec![node] }),
         }
     }
-    groups.iter().map(|group| group.to_report(protocol)).collect()
+    groups.iter().map(|group| group.to_report(protocol, names)).collect()
 }
 
 /// Whether the leader initiated a transfer by itself (its disk hangs, or another zone is preferred). Such a transfer is
@@ -98,13 +98,12 @@ struct OutcomeGroup<'a> {
 }
 
 impl OutcomeGroup<'_> {
-    fn to_report(&self, protocol: ProtocolName) -> ResponseReport {
-        let mut text = explanation::explain(self.record, protocol, |_| None).sentence;
+    fn to_report(&self, protocol: ProtocolName, names: &Names) -> ResponseReport {
+        let mut text = explanation::explain(self.record, protocol, |_| None, names).sentence;
         if let [_, others @ ..] = self.nodes.as_slice()
             && !others.is_empty()
         {
-            let names: Vec<String> = others.iter().map(ToString::to_string).collect();
-            text = format!("{}; the same at {}.", text.trim_end_matches('.'), names.join(", "));
+            text = format!("{}; the same at {}.", text.trim_end_matches('.'), names.list(others));
         }
         ResponseReport {
             at: self.record.at,

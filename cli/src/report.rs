@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::io::{self, Write as _};
 use std::process::ExitCode;
 
+use quorumscope_core::record::Names;
 use quorumscope_core::types::{Digest, Time};
 use quorumscope_lab::check::property::BROKEN_INVARIANT;
 use quorumscope_lab::scenario::Scenario;
@@ -75,24 +76,33 @@ pub struct ViolationReport {
     property: String,
     at_ms: f64,
     node: Option<String>,
+    /// The node as the text calls it.
+    #[serde(skip)]
+    node_name: Option<String>,
     detail: String,
 }
 
 impl From<&Violation> for ViolationReport {
     fn from(violation: &Violation) -> Self {
-        Self {
-            property: violation.property.clone(),
-            at_ms: millis(violation.at),
-            node: violation.node.map(|node| node.to_string()),
-            detail: violation.detail.clone(),
-        }
+        Self::new(violation, Names::NONE)
     }
 }
 
 impl ViolationReport {
+    /// Reports a violation in a run with these names.
+    pub fn new(violation: &Violation, names: &Names) -> Self {
+        Self {
+            property: violation.property.clone(),
+            at_ms: millis(violation.at),
+            node: violation.node.map(|node| node.to_string()),
+            node_name: violation.node.map(|node| names.node(node)),
+            detail: violation.detail.clone(),
+        }
+    }
+
     /// Formats the violation as a sentence.
     pub fn to_sentence(&self) -> String {
-        let node = self.node.as_ref().map(|node| format!(" on {node}")).unwrap_or_default();
+        let node = self.node_name.as_ref().map(|node| format!(" on {node}")).unwrap_or_default();
         format!("{} at {} ms{node}: {}", describe_violation_of(&self.property), self.at_ms, self.detail)
     }
 }

@@ -8,7 +8,7 @@ use std::fmt::{Display, Write as _};
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use quorumscope_core::record::{Body, Endpoint, Record};
+use quorumscope_core::record::{Body, Endpoint, Names, Record};
 use quorumscope_core::rules::Rule;
 use quorumscope_core::types::{NodeId, RecordId, Time};
 use quorumscope_lab::presentation::explanation::{self, Explanation, premises};
@@ -25,9 +25,9 @@ use crate::report::{self, Format, Output};
 pub struct ShowOptions {
     /// The trace
     pub file: PathBuf,
-    /// Show only this node's events and messages; may be repeated
-    #[arg(long, value_name = "NODE", value_parser = parse_node)]
-    node: Vec<NodeId>,
+    /// Show only this node's events and messages, by its ID or name; may be repeated
+    #[arg(long, value_name = "NODE")]
+    node: Vec<String>,
     /// Start at this time, such as 1.5s or 300ms
     #[arg(long, allow_hyphen_values = true, value_name = "TIME", value_parser = parse_time)]
     from: Option<Time>,
@@ -45,11 +45,6 @@ pub struct ShowOptions {
     reasons: bool,
     #[command(flatten)]
     format: Format,
-}
-
-fn parse_node(text: &str) -> Result<NodeId, String> {
-    let number = text.strip_prefix('n').and_then(|number| number.parse().ok());
-    number.map(NodeId).ok_or_else(|| "expected a node such as n1".into())
 }
 
 fn parse_time(text: &str) -> Result<Time, String> {
@@ -72,20 +67,22 @@ impl ShowOptions {
     ///
     /// # Errors
     /// Fails for an unknown node. The error lists the trace's nodes.
-    pub fn check_nodes(&self, records: &BTreeMap<RecordId, Record>) -> Result<(), Failure> {
+    pub fn resolve_nodes(&self, records: &BTreeMap<RecordId, Record>, names: &Names) -> Result<Vec<NodeId>, Failure> {
         let nodes_of = |record: &Record| match &record.body {
             Body::Began(began) => began.nodes.clone(),
             _ => record.node.into_iter().collect(),
         };
         let nodes: BTreeSet<NodeId> = records.values().flat_map(nodes_of).collect();
-        match self.node.iter().find(|node| !nodes.contains(node)) {
-            None => Ok(()),
-            Some(node) => {
+        let mut selected = Vec::new();
+        for word in &self.node {
+            let Some(node) = nodes.iter().find(|node| node.to_string() == *word || names.node(**node) == *word) else {
                 let file = self.file.display();
-                let nodes = comma_list(nodes);
-                Err(Failure::input(format!("--node {node}: {file} has no such node; its nodes: {nodes}")))
-            }
+                let nodes = comma_list(nodes.iter().map(|node| names.node(*node)));
+                return Err(Failure::input(format!("--node {word}: {file} has no such node; its nodes: {nodes}")));
+            };
+            selected.push(*node);
         }
+        Ok(selected)
     }
 
     /// Explains an empty result by listing what the trace contains.
@@ -110,6 +107,8 @@ impl ShowOptions {
         records: &BTreeMap<RecordId, Record>,
         protocol: ProtocolName,
         rules_off: &[Rule],
+        names: &Names,
+        nodes: &[NodeId],
     ) -> String {
         let lookup = |id: RecordId| records.get(&id);
         let mut text = String::new();
@@ -118,15 +117,15 @@ impl ShowOptions {
         };
         for record in order.iter().filter_map(|id| records.get(id)).filter(is_in_range) {
             let message = send_record_id(record).and_then(lookup).and_then(sent_message);
-            if !self.matches_filters(record, message.as_ref(), records) {
+            if !self.matches_filters(record, message.as_ref(), records, nodes) {
                 continue;
             }
-            let line = narrate::event_line(record, protocol, lookup).map(|line| line.text);
+            let line = narrate::event_line(record, protocol, lookup, names).map(|line| line.text);
             if line.is_none() && !self.is_selected(&record.body) {
                 continue;
             }
 
-            let explanation = explanation::explain(record, protocol, lookup);
+            let explanation = explanation::explain(record, protocol, lookup, names);
             let reasons = if self.reasons { format_reasons(&explanation, rules_off) } else { String::new() };
             // With `--reasons`, print the full explanation, which adds the deciding values to the short line.
             let (sentence, has_full_stop) = match line {
@@ -165,12 +164,13 @@ impl ShowOptions {
         record: &Record,
         message: Option<&Message>,
         records: &BTreeMap<RecordId, Record>,
+        nodes: &[NodeId],
     ) -> bool {
         let involves = |node: &NodeId| {
             let endpoint = Endpoint::Node(*node);
             record.node == Some(*node) || message.is_some_and(|message| message.endpoints.contains(&endpoint))
         };
-        if !self.node.is_empty() && !self.node.iter().any(involves) {
+        if !nodes.is_empty() && !nodes.iter().any(involves) {
             return false;
         }
         if self.kind.is_empty() {

@@ -11,6 +11,7 @@ use quorumscope_core::record::{Body, Record};
 use quorumscope_core::types::RecordId;
 use quorumscope_lab::scenario::{ProtocolName, Run, Scenario};
 use quorumscope_lab::trace::{MAX_LINE_BYTES, Reader, Summary};
+use quorumscope_lab::view::View;
 use serde_json::json;
 
 use crate::analysis::convert;
@@ -89,15 +90,19 @@ fn read_trace(path: &Path, mut on_record: impl FnMut(Record)) -> Result<Summary,
 fn show_trace(arguments: &ShowOptions) -> Result<ExitCode, Failure> {
     let mut records: BTreeMap<RecordId, Record> = BTreeMap::new();
     let mut order = Vec::new();
+    let mut view = View::default();
     let summary = read_trace(&arguments.file, |record| {
+        if matches!(record.body, Body::Began(_) | Body::Roster(_)) {
+            view.fold(&record);
+        }
         order.push(record.id);
         records.insert(record.id, record);
     })?;
     let protocol = ProtocolName::named(&summary.header.protocol).unwrap_or(ProtocolName::Raft);
-    arguments.check_nodes(&records)?;
+    let nodes = arguments.resolve_nodes(&records, &view.names)?;
     let scenario = summary.header.scenario.as_deref().and_then(|toml| Scenario::from_toml(toml).ok());
     let rules_off = scenario.map(|scenario| scenario.rules_off).unwrap_or_default();
-    let lines = arguments.format_records(&order, &records, protocol, &rules_off);
+    let lines = arguments.format_records(&order, &records, protocol, &rules_off, &view.names, &nodes);
     if lines.is_empty() {
         eprintln!("quorumscope: {}", arguments.explain_empty(&records));
     }

@@ -2,124 +2,177 @@
 //!
 //! A sentence is a template with named placeholders (`{node}`) and is written where it is used. Templates pass through
 //! `fill`, so the English text can serve as a translation key. This module does not depend on the rest of the crate.
+//!
+//! A node or a client becomes text at the moment when it fills a placeholder, so no code searches a finished sentence
+//! for IDs. [`text!`] accepts only a [`PlainValue`]. A value that mentions a node needs [`named_text!`] or `bind!`, so
+//! the compiler finds a sentence that would show an ID instead of a name.
 
 use std::sync::Arc;
 
 use quorumscope_core::crypto::Hash256;
-use quorumscope_core::membership::{Membership, MembershipChange};
-use quorumscope_core::record::{ClientOperation, Endpoint, OperationResult};
+use quorumscope_core::membership::{InvalidMembershipChange, Membership, MembershipChange};
+use quorumscope_core::record::{ClientOperation, Endpoint, Names, OperationResult};
 use quorumscope_core::types::{ClientId, Digest, LogIndex, NodeId, Sequence, Term, TimeDelta, WallTime};
 
 /// A value that can fill a placeholder of a template.
 pub(crate) trait TemplateValue {
     /// Formats the value for use in a sentence.
-    fn text(&self) -> String;
+    fn format(&self, names: &Names) -> String;
+}
+
+/// A value that mentions no node and no client.
+pub(crate) trait PlainValue: TemplateValue {
+    /// Formats the value for use in a sentence.
+    fn text(&self) -> String {
+        self.format(Names::NONE)
+    }
 }
 
 /// Values by placeholder name.
 pub(crate) type Values<'a> = &'a [(&'static str, &'a dyn TemplateValue)];
 
-/// Builds [`Values`]: `values![node, index = entry.index]`.
-macro_rules! values {
+/// Like [`Values`], but none needs names.
+pub(crate) type PlainValues<'a> = &'a [(&'static str, &'a dyn PlainValue)];
+
+/// Builds a list of placeholders, with each value as a `&dyn $kind`.
+macro_rules! placeholders {
     (@one $name:ident) => { &$name };
     (@one $name:ident $value:expr) => { &$value };
-    ($($name:ident $(= $value:expr)?),* $(,)?) => {
-        &[$((stringify!($name), $crate::text::values!(@one $name $($value)?) as &dyn $crate::text::TemplateValue)),*]
+    ($kind:ident; $($name:ident $(= $value:expr)?),* $(,)?) => {
+        &[$((stringify!($name), $crate::text::placeholders!(@one $name $($value)?) as &dyn $crate::text::$kind)),*]
     };
 }
 
-/// Fills a template: `text!("{node} holds {index}", node, index = entry.index)`.
+/// Builds [`PlainValues`]: `values![term, index = entry.index]`.
+macro_rules! values {
+    ($($values:tt)*) => { $crate::text::placeholders![PlainValue; $($values)*] };
+}
+
+/// Fills a template: `text!("entry {index} of term {term}", term, index = entry.index)`.
 macro_rules! text {
     ($template:expr, $($values:tt)*) => { $crate::text::fill($template, $crate::text::values![$($values)*]) };
 }
-pub(crate) use {text, values};
 
-macro_rules! impl_with_display {
-    ($($type:ty),+) => {
-        $(impl TemplateValue for $type {
-            fn text(&self) -> String {
-                self.to_string()
-            }
-        })+
+/// Fills a template that mentions nodes or clients: `named_text!(&view.names, "{node} holds {index}", node, index)`.
+macro_rules! named_text {
+    ($names:expr, $template:expr, $($values:tt)*) => {
+        $crate::text::fill_named($names, $template, $crate::text::placeholders![TemplateValue; $($values)*])
     };
 }
-impl_with_display!(str, String, bool, u32, u64, usize, NodeId, ClientId, Endpoint, LogIndex, Hash256, Digest, WallTime);
 
-impl<T: TemplateValue + ?Sized> TemplateValue for &T {
-    fn text(&self) -> String {
-        T::text(self)
-    }
+/// Implements [`PlainValue`]: `plain_value!(Term, |term| term.0.text())`.
+macro_rules! plain_value {
+    ($type:ty, |$value:ident| $text:expr) => {
+        impl $crate::text::TemplateValue for $type {
+            fn format(&self, _: &quorumscope_core::record::Names) -> String {
+                let $value = self;
+                $text
+            }
+        }
+        impl $crate::text::PlainValue for $type {}
+    };
 }
+pub(crate) use {named_text, placeholders, plain_value, text, values};
 
-impl<T: TemplateValue> TemplateValue for Box<T> {
-    fn text(&self) -> String {
-        T::text(self)
-    }
+macro_rules! impl_with_display {
+    ($($type:ty),+) => { $(plain_value!($type, |value| value.to_string());)+ };
 }
+impl_with_display!(str, String, bool, u32, u64, usize, LogIndex, Hash256, Digest, WallTime);
 
-impl<T: TemplateValue> TemplateValue for Arc<T> {
-    fn text(&self) -> String {
-        T::text(self)
-    }
+macro_rules! impl_for_pointers {
+    ($($pointer:ty),+) => {
+        $(impl<T: TemplateValue + ?Sized> TemplateValue for $pointer {
+            fn format(&self, names: &Names) -> String {
+                T::format(self, names)
+            }
+        }
+        impl<T: PlainValue + ?Sized> PlainValue for $pointer {})+
+    };
 }
-
-impl TemplateValue for ClientOperation {
-    fn text(&self) -> String {
-        printable(&self.to_string())
-    }
-}
-
-impl TemplateValue for OperationResult {
-    fn text(&self) -> String {
-        printable(&self.to_string())
-    }
-}
+impl_for_pointers!(&T, Box<T>, Arc<T>);
 
 impl<T: TemplateValue> TemplateValue for Option<T> {
-    fn text(&self) -> String {
-        self.as_ref().map_or_else(|| "none".into(), T::text)
+    fn format(&self, names: &Names) -> String {
+        self.as_ref().map_or_else(|| "none".into(), |value| value.format(names))
     }
 }
 
-impl TemplateValue for Term {
-    fn text(&self) -> String {
-        self.0.text()
+impl<T: PlainValue> PlainValue for Option<T> {}
+
+plain_value!(ClientOperation, |operation| printable(&operation.to_string()));
+plain_value!(OperationResult, |result| printable(&result.to_string()));
+plain_value!(Term, |term| term.0.text());
+plain_value!(Sequence, |sequence| sequence.0.text());
+plain_value!(TimeDelta, |duration| format_duration(*duration));
+plain_value!(Count, |count| count.with_noun());
+
+fn format_duration(duration: TimeDelta) -> String {
+    let millis = duration.0 / 1_000;
+    let tenths = duration.0 % 1_000 / 100;
+    match (millis, tenths) {
+        (0, _) => format!("{} µs", duration.0),
+        (millis, 0) => format!("{millis} ms"),
+        (millis, tenths) => format!("{millis}.{tenths} ms"),
     }
 }
 
-impl TemplateValue for Sequence {
-    fn text(&self) -> String {
-        self.0.text()
+impl TemplateValue for NodeId {
+    fn format(&self, names: &Names) -> String {
+        names.node(*self)
     }
 }
 
-impl TemplateValue for TimeDelta {
-    fn text(&self) -> String {
-        let millis = self.0 / 1_000;
-        let tenths = self.0 % 1_000 / 100;
-        match (millis, tenths) {
-            (0, _) => format!("{} µs", self.0),
-            (millis, 0) => format!("{millis} ms"),
-            (millis, tenths) => format!("{millis}.{tenths} ms"),
-        }
+impl TemplateValue for ClientId {
+    fn format(&self, names: &Names) -> String {
+        names.given_or_id(Endpoint::Client(*self))
+    }
+}
+
+impl TemplateValue for Endpoint {
+    fn format(&self, names: &Names) -> String {
+        names.given_or_id(*self)
     }
 }
 
 impl TemplateValue for Vec<NodeId> {
-    fn text(&self) -> String {
-        format_nodes(self)
+    fn format(&self, names: &Names) -> String {
+        format_nodes(self, names)
     }
 }
 
 impl TemplateValue for Membership {
-    fn text(&self) -> String {
-        format_membership(self)
+    fn format(&self, names: &Names) -> String {
+        format_membership(self, names)
     }
 }
 
+impl TemplateValue for InvalidMembershipChange {
+    fn format(&self, names: &Names) -> String {
+        match *self {
+            Self::IsMember(node)
+            | Self::IsNoLearner(node)
+            | Self::IsObserver(node)
+            | Self::NoSubscription(node)
+            | Self::IsNoMember(node)
+            | Self::IsNoVoter(node) => format_error_about(node, self, names),
+            Self::NobodyVotes | Self::TooMany | Self::Nothing => self.to_string(),
+        }
+    }
+}
+
+/// Formats an error with the name of `node`. The error must have no other argument that could contain an ID.
+pub(crate) fn format_error_about(node: NodeId, error: &dyn core::fmt::Display, names: &Names) -> String {
+    error.to_string().replacen(&node.to_string(), &names.node(node), 1)
+}
+
 /// Fills the placeholders of a template. Placeholders without a value are left unchanged.
-pub(crate) fn fill(template: &str, values: Values<'_>) -> String {
+pub(crate) fn fill(template: &str, values: PlainValues<'_>) -> String {
     substitute(template, &|name| values.iter().find(|(key, _)| *key == name).map(|(_, value)| value.text()))
+}
+
+/// Like [`fill`], for values that may mention nodes and clients.
+pub(crate) fn fill_named(names: &Names, template: &str, values: Values<'_>) -> String {
+    substitute(template, &|name| values.iter().find(|(key, _)| *key == name).map(|(_, value)| value.format(names)))
 }
 
 /// Like [`fill`], for values that are already strings.
@@ -155,8 +208,8 @@ pub(crate) enum Count {
     Votes(usize),
 }
 
-impl TemplateValue for Count {
-    fn text(&self) -> String {
+impl Count {
+    fn with_noun(&self) -> String {
         let (count, singular, plural) = match *self {
             Self::Blocks(count) => (count, "1 block", "{count} blocks"),
             Self::Bytes(count) => (count, "1 byte", "{count} bytes"),
@@ -169,18 +222,10 @@ impl TemplateValue for Count {
     }
 }
 
-/// The names of the first simulated clients, in the order of their ids.
-const CLIENT_NAMES: [&str; 6] = ["Ann", "Bob", "Cat", "Dan", "Eli", "Fay"];
-
-/// Returns the name of a simulated client: Ann for `c1`, Bob for `c2`, and so on. Later clients have none.
+/// Returns the default name of a simulated client: Ann for `c1`, Bob for `c2`, and so on. Later clients have none.
 #[must_use]
 pub fn client_name(client: ClientId) -> Option<&'static str> {
-    CLIENT_NAMES.get(usize::try_from(client.0).ok()?.checked_sub(1)?).copied()
-}
-
-/// Formats a client by its name, or by its id if it has none.
-pub(crate) fn format_client(client: ClientId) -> String {
-    client_name(client).map_or_else(|| client.to_string(), String::from)
+    Names::NONE.client_name(client)
 }
 
 /// Formats a Raft term for a sentence: `term 2`.
@@ -204,15 +249,15 @@ pub(crate) fn format_entry_range(first: LogIndex, last: LogIndex) -> String {
 }
 
 /// Formats a list of nodes: `n1, n2, n4`, or `nobody` if the list is empty.
-pub(crate) fn format_nodes(nodes: &[NodeId]) -> String {
+pub(crate) fn format_nodes(nodes: &[NodeId], names: &Names) -> String {
     if nodes.is_empty() {
         return "nobody".into();
     }
-    nodes.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
+    names.list(nodes)
 }
 
 /// Formats a membership: `voters n1, n2; outgoing voters n3; learners n4; observers n5`.
-pub(crate) fn format_membership(members: &Membership) -> String {
+pub(crate) fn format_membership(members: &Membership, names: &Names) -> String {
     let Membership { voters, outgoing, learners, observers, edges } = members;
     let edges: Vec<NodeId> = edges.iter().map(|edge| edge.node).collect();
     format_labelled_lists(
@@ -224,11 +269,12 @@ pub(crate) fn format_membership(members: &Membership) -> String {
             ("edges", &edges),
         ],
         "; ",
+        names,
     )
 }
 
 /// Formats a membership change request: `n1 is asked to change the membership: add n4, remove n2`.
-pub(crate) fn format_membership_change(node: NodeId, change: &MembershipChange) -> String {
+pub(crate) fn format_membership_change(node: NodeId, change: &MembershipChange, names: &Names) -> String {
     let MembershipChange { add, promote, remove, observe, edge, demote } = change;
     let edges: Vec<NodeId> = edge.iter().map(|edge| edge.node).collect();
     let parts = format_labelled_lists(
@@ -241,16 +287,17 @@ pub(crate) fn format_membership_change(node: NodeId, change: &MembershipChange) 
             ("subscribe", &edges),
         ],
         ", ",
+        names,
     );
-    format!("{node} is asked to change the membership: {parts}")
+    format!("{node} is asked to change the membership: {parts}", node = names.node(node))
 }
 
 /// Formats each non-empty list of nodes after its label, and joins the results with `separator`.
-fn format_labelled_lists(lists: &[(&str, &[NodeId])], separator: &str) -> String {
+fn format_labelled_lists(lists: &[(&str, &[NodeId])], separator: &str, names: &Names) -> String {
     let mut parts = Vec::new();
     for (label, nodes) in lists {
         if !nodes.is_empty() {
-            parts.push(format!("{label} {}", format_nodes(nodes)));
+            parts.push(format!("{label} {}", format_nodes(nodes, names)));
         }
     }
     parts.join(separator)

@@ -9,9 +9,10 @@ use std::sync::Arc;
 
 use quorumscope_core::entry::Entry;
 use quorumscope_core::protocol::Outcome;
+use quorumscope_core::protocols::hybrid;
 use quorumscope_core::record::{
     AnyHard, AnyMessage, ClientOperation, DiskSpeed, EarlyAckOutcome, Endpoint, Names, NodeStatus, OperationResult,
-    Roster, Verdict,
+    Role, Roster, Verdict,
 };
 use quorumscope_core::replica::epoch::EpochProof;
 use quorumscope_core::replica::evidence::{Conviction, Offence};
@@ -171,6 +172,8 @@ pub struct NodeView {
     pub status: NodeStatus,
     /// The highest index on disk that the node knew to be committed at its last crash.
     pub commit_at_crash: LogIndex,
+    /// The node's role at its last crash.
+    pub role_at_crash: Role,
     /// The last compacted entry. `log` starts right after it.
     pub base: LogBase,
     /// The in-memory log, or the durable log while the node is down.
@@ -241,11 +244,50 @@ impl NodeView {
         }
     }
 
+    /// The node's role, or the one that it had when it crashed.
+    #[must_use]
+    pub fn last_role(&self) -> Role {
+        if self.liveness == Liveness::Crashed { self.role_at_crash } else { self.status.role }
+    }
+
+    /// A running node's term, or the one on the disk of a node that is down.
+    #[must_use]
+    pub fn current_term(&self) -> Option<Term> {
+        if matches!(self.liveness, Liveness::Up | Liveness::Paused) {
+            return Some(self.status.term);
+        }
+        Some(match self.durable_hard.as_ref()? {
+            AnyHard::Raft(hard) => hard.current_term,
+            AnyHard::Pbft(hard) => hard.view.in_instance(hard.epoch.number),
+            AnyHard::Paxos(hard) => hard.promised.round,
+            // A replica resumes in the view after its highest certificate.
+            AnyHard::HotStuff(hard) => {
+                let certified_view = hard.high.as_ref().map(|certificate| certificate.view);
+                let abandoned_view = hard.entered_by.as_ref().map(|certificate| certificate.view);
+                certified_view.max(abandoned_view).unwrap_or_default().next().in_instance(hard.epoch.number)
+            }
+            AnyHard::Hybrid(hard) => hybrid_term(hard),
+        })
+    }
+
     /// Returns the index of the last log entry.
     #[must_use]
     pub fn last_index(&self) -> LogIndex {
         LogIndex(self.base.index.0 + self.log.len() as u64)
     }
+}
+
+/// The stored term of the latest of an era's three instances: the two-round protocol, the opening and PBFT.
+fn hybrid_term(hard: &hybrid::HardState) -> Term {
+    let (phase, term) = if hard.begun {
+        (2, hard.bft.as_ref().map(|bft| bft.view))
+    } else if hard.opening.is_some() || hard.opened.is_some() {
+        (1, hard.opening.as_ref().map(|opening| opening.view))
+    } else {
+        (0, hard.rounds.as_ref().map(|rounds| rounds.term))
+    };
+    let instance = hard.era.saturating_mul(3).saturating_add(phase);
+    term.unwrap_or_default().in_instance(instance)
 }
 
 /// Returns the last entry on disk that is in the committed part of the log in memory, whose terms `term_in_memory`

@@ -6,6 +6,7 @@
 use js_sys::{Array, Error as JsError, Reflect};
 use quorumscope_core::machine::any::{AnyCommand, MachineKind};
 use quorumscope_core::machine::kv::Operation;
+use quorumscope_core::record::{Endpoint, Names};
 use quorumscope_core::types::{NodeId, ParseNodeIdError, RecordId, Time};
 use quorumscope_lab::scenario::{MAX_NODES, unknown};
 use serde::Serialize;
@@ -176,7 +177,7 @@ fn read_operation(value: &JsValue, machine: MachineKind) -> Result<AnyCommand, S
 ///
 /// # Errors
 /// The value is not an array of arrays of node IDs.
-pub fn parse_groups(value: &JsValue) -> Result<Vec<Vec<NodeId>>, Error> {
+pub fn parse_groups(value: &JsValue, names: &Names) -> Result<Vec<Vec<NodeId>>, Error> {
     let shape_error =
         || Error::Options("groups: expected an array of arrays of nodes, such as [[\"n1\"], [\"n2\", \"n3\"]]".into());
     let groups: &Array = value.dyn_ref().ok_or_else(shape_error)?;
@@ -184,7 +185,7 @@ pub fn parse_groups(value: &JsValue) -> Result<Vec<Vec<NodeId>>, Error> {
         .iter()
         .map(|group| {
             let group: &Array = group.dyn_ref().ok_or_else(shape_error)?;
-            group.iter().map(|member| parse_node(&member)).collect()
+            group.iter().map(|member| parse_node(&member, names)).collect()
         })
         .collect()
 }
@@ -193,8 +194,11 @@ pub fn parse_groups(value: &JsValue) -> Result<Vec<Vec<NodeId>>, Error> {
 ///
 /// # Errors
 /// The value is not a valid node ID.
-pub fn parse_node(value: &JsValue) -> Result<NodeId, Error> {
+pub fn parse_node(value: &JsValue, names: &Names) -> Result<NodeId, Error> {
     let text = value.as_string().ok_or_else(|| ParseNodeIdError(describe_value(value)))?;
+    if let Some(Endpoint::Node(node)) = names.find(&text) {
+        return Ok(node);
+    }
     Ok(text.parse::<NodeId>()?)
 }
 

@@ -5,7 +5,7 @@
 
 use std::collections::VecDeque;
 
-use quorumscope_core::record::Record;
+use quorumscope_core::record::{Names, Record};
 use quorumscope_core::types::{RecordId, Time};
 use quorumscope_lab::protocols::ProtocolName;
 use quorumscope_lab::scenario::Scenario;
@@ -36,11 +36,17 @@ impl History {
 
     /// Converts the records after `since`, or all records, for JavaScript. `with_lines` adds their trace file lines.
     #[must_use]
-    pub fn record_shapes(&self, protocol: ProtocolName, since: Option<RecordId>, with_lines: bool) -> Vec<RecordShape> {
+    pub fn record_shapes(
+        &self,
+        protocol: ProtocolName,
+        since: Option<RecordId>,
+        with_lines: bool,
+        names: &Names,
+    ) -> Vec<RecordShape> {
         let first_index = since.map_or(0, |since| self.records.partition_point(|record| record.id <= since));
         self.records
             .range(first_index..)
-            .map(|record| RecordShape::new(record, protocol, |id| self.find(id), with_lines))
+            .map(|record| RecordShape::new(record, protocol, |id| self.find(id), with_lines, names))
             .collect()
     }
 }

@@ -46,7 +46,10 @@ export interface View {
 
 export interface NodeView {
   id: string;
+  /** The name that the scenario gives the node, or else its ID. */
+  name: string;
   liveness: "down" | "up" | "paused" | "crashed" | "halted";
+  /** A crashed node keeps its last role, and reports the term on its disk. */
   role: "follower" | "pre-candidate" | "candidate" | "leader" | "learner" | "observer" | "edge";
   term: number;
   votedFor?: string;

@@ -4,8 +4,8 @@
 //! operations are human-readable text. Their TypeScript declarations are in `shapes.d.ts`; the JavaScript tests check
 //! that the two agree.
 
-use quorumscope_core::record::{Endpoint, Record};
-use quorumscope_core::types::{MonoTime, RecordId, Time};
+use quorumscope_core::record::{Endpoint, Names, Record};
+use quorumscope_core::types::{MonoTime, NodeId, RecordId, Time};
 use quorumscope_lab::presentation::narrate::{self, Importance};
 use quorumscope_lab::presentation::view_model;
 use quorumscope_lab::protocols::ProtocolName;
@@ -45,6 +45,7 @@ pub struct ViewShape {
 #[serde(rename_all = "camelCase")]
 struct NodeShape {
     id: String,
+    name: String,
     liveness: &'static str,
     role: &'static str,
     term: u64,
@@ -154,8 +155,9 @@ impl RecordShape {
         protocol: ProtocolName,
         lookup: impl Fn(RecordId) -> Option<&'a Record>,
         with_line: bool,
+        names: &Names,
     ) -> Self {
-        let narration = narrate::event_line(record, protocol, lookup);
+        let narration = narrate::event_line(record, protocol, lookup, names);
         Self {
             id: record.id.to_string(),
             cause: record.cause.map(|cause| cause.to_string()),
@@ -180,7 +182,7 @@ impl From<&View> for ViewShape {
             at: to_millis(view.at),
             protocol: view.protocol.clone(),
             name: view.name.clone(),
-            nodes: view.nodes.iter().map(|(id, node)| node_shape(id.to_string(), node, view)).collect(),
+            nodes: view.nodes.iter().map(|(id, node)| node_shape(*id, node, view)).collect(),
             clients: view
                 .clients
                 .iter()
@@ -189,7 +191,11 @@ impl From<&View> for ViewShape {
                     operations: client.operations.iter().map(operation_shape).collect(),
                 })
                 .collect(),
-            messages: view.messages.iter().map(|((id, copy), message)| message_shape(*id, *copy, message)).collect(),
+            messages: view
+                .messages
+                .iter()
+                .map(|((id, copy), message)| message_shape(*id, *copy, message, &view.names))
+                .collect(),
             cut_links: view.cut.iter().map(|(from, to)| (endpoint_name(*from), endpoint_name(*to))).collect(),
             decided_count: view.decided.len() as u64,
             violations: view.violations.iter().map(ViolationShape::from).collect(),
@@ -217,13 +223,14 @@ fn mono_to_millis(mono: MonoTime) -> f64 {
     mono.0 as f64 / 1_000.0
 }
 
-fn node_shape(id: String, node: &NodeView, view: &View) -> NodeShape {
+fn node_shape(id: NodeId, node: &NodeView, view: &View) -> NodeShape {
     let status = &node.status;
     NodeShape {
-        id,
+        id: id.to_string(),
+        name: view.names.node(id),
         liveness: node.liveness.into(),
-        role: status.role.name(),
-        term: status.term.0,
+        role: node.last_role().name(),
+        term: node.current_term().unwrap_or_default().0,
         voted_for: status.voted_for.map(|node| node.to_string()),
         leader: status.leader.map(|node| node.to_string()),
         commit: status.commit.0,
@@ -240,19 +247,19 @@ fn node_shape(id: String, node: &NodeView, view: &View) -> NodeShape {
             .map(|entry| EntryShape {
                 index: entry.index.0,
                 term: entry.term.0,
-                text: view_model::entry_display(entry.borrowed()).label,
+                text: view_model::entry_display(entry.borrowed(), &view.names).label,
                 committed: view.decided.get(&entry.index) == Some(&entry.term),
             })
             .collect(),
     }
 }
 
-fn message_shape(id: RecordId, copy: u32, message: &MessageView) -> MessageShape {
+fn message_shape(id: RecordId, copy: u32, message: &MessageView, names: &Names) -> MessageShape {
     MessageShape {
         id: if copy == 0 { id.to_string() } else { format!("{id}+{copy}") },
         from: endpoint_name(message.from),
         to: endpoint_name(message.to),
-        name: view_model::message_display(&message.content).name,
+        name: view_model::message_display(&message.content, names).name,
         departed: to_millis(message.departed),
         arrives: message.arrives.map(to_millis),
         held: message.held,

@@ -94,7 +94,11 @@ impl Simulation {
         #[wasm_bindgen(unchecked_optional_param_type = "string")] to: &JsValue,
     ) -> Result<(), Error> {
         let operation = convert::parse_operation(operation, self.run.scenario().machine.kind)?.encode();
-        let to = if to.is_undefined() || to.is_null() { None } else { Some(convert::parse_node(to)?) };
+        let to = if to.is_undefined() || to.is_null() {
+            None
+        } else {
+            Some(convert::parse_node(to, &self.run.simulation().setup().names)?)
+        };
         self.execute(Command::Propose { to, operation })
     }
 
@@ -139,7 +143,7 @@ impl Simulation {
         &mut self,
         #[wasm_bindgen(unchecked_param_type = "string[][]")] groups: &JsValue,
     ) -> Result<(), Error> {
-        self.execute(Command::Partition(convert::parse_groups(groups)?))
+        self.execute(Command::Partition(convert::parse_groups(groups, &self.run.simulation().setup().names)?))
     }
 
     /// Heals all network links. Throws `bad-command` if the run has ended.
@@ -170,8 +174,9 @@ impl Simulation {
     ) -> Result<JsValue, Error> {
         let selection = convert::parse_records_options(options)?;
         let protocol = self.run.scenario().protocol;
-        let shapes =
-            self.history.as_ref().map(|history| history.record_shapes(protocol, selection.since, selection.lines));
+        let shapes = self.history.as_ref().map(|history| {
+            history.record_shapes(protocol, selection.since, selection.lines, &self.run.simulation().setup().names)
+        });
         Ok(convert::to_js_object(&shapes.unwrap_or_default()))
     }
 
@@ -287,7 +292,7 @@ impl Simulation {
     }
 
     fn execute_on_node(&mut self, node: &JsValue, make_command: fn(NodeId) -> Command) -> Result<(), Error> {
-        let node = convert::parse_node(node)?;
+        let node = convert::parse_node(node, &self.run.simulation().setup().names)?;
         self.execute(make_command(node))
     }
 

@@ -257,7 +257,7 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
 
     // Assemble the report.
     let voters = voters::voter_events(&collector.voter_records);
-    let responses = response_reports(&collector.responses, scenario.protocol);
+    let responses = response_reports(&collector.responses, scenario.protocol, &scenario.names());
     let events = notable_events(&mut run, collector.summary, &responses, &voters);
     let (rejected, accepted) = responses.into_iter().partition(ResponseReport::is_rejection);
     let report = Report {
@@ -348,6 +348,7 @@ fn make_report(run: &Run, violations: &[Violation], progress: &ProgressResult, b
         expectations.push((&ExpectationResult::from_step_error(error, simulation.now())).into());
     }
     let scenario = run.scenario();
+    let to_report = |violation: &Violation| ViolationReport::new(violation, &simulation.setup().names);
     let cursor = violations.first().map_or(Time(0), |violation| violation.at);
     Report {
         name: scenario.name.clone(),
@@ -363,11 +364,11 @@ fn make_report(run: &Run, violations: &[Violation], progress: &ProgressResult, b
         events: simulation.events(),
         committed: simulation.decided().len(),
         digest: simulation.digest().to_string(),
-        violations: violations.iter().map(Into::into).collect(),
+        violations: violations.iter().map(to_report).collect(),
         undecided: false,
         linearizability_unchecked: None,
         progress_unchecked: progress.unchecked.map(|reason| reason.to_string()),
-        progress_violations: progress.violations.iter().map(Into::into).collect(),
+        progress_violations: progress.violations.iter().map(to_report).collect(),
         expectations,
         accepted: Vec::new(),
         stall_reason: simulation.view().explain_stall(),

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use quorumscope_core::entry::Entry;
+use quorumscope_core::record::Names;
 use quorumscope_core::types::{ClientId, RequestNumber};
 
 use crate::check::execution::describe_content;
@@ -19,7 +20,7 @@ pub(super) fn check<'a>(
         if let Some((first_entry, _)) = applied_requests.insert(request_of(entry), (entry, output)) {
             return Err(format!(
                 "{} was applied at entries {} and {}",
-                describe_content(entry),
+                describe_content(entry, Names::NONE),
                 first_entry.index,
                 entry.index
             ));
@@ -35,7 +36,7 @@ pub(super) fn check<'a>(
             Some((entry, output)) if *output != response => {
                 return Err(format!(
                     "{} returned {output}, but the client received {response}",
-                    describe_content(entry)
+                    describe_content(entry, Names::NONE)
                 ));
             }
             Some(_) => {}

@@ -10,7 +10,7 @@ use litemap::LiteMap;
 use quorumscope_core::crypto::{Hash256, Identity};
 use quorumscope_core::entry::{Entry, EntryKind, Proposal};
 use quorumscope_core::log::Log;
-use quorumscope_core::record::Role;
+use quorumscope_core::record::{Names, Role};
 use quorumscope_core::replica::request::identity;
 
 use quorumscope_core::types::{ClientId, Digest, LogIndex, NodeId, RequestNumber, Term, Time};
@@ -67,16 +67,23 @@ impl ByzantineChecks {
             if Arc::ptr_eq(&decided.entry, entry) || decided.entry == *entry {
                 return None;
             }
-            let (description, decided_description) = describe_both(entry, &decided.entry, self.execution.term_noun);
+            let (description, decided_description) =
+                describe_both(entry, &decided.entry, self.execution.term_noun, &self.execution.names);
             let detail = format!(
                 "{node} decided {description} at index {}, but {} decided {decided_description}",
-                entry.index, decided.first_node
+                entry.index,
+                self.execution.names.node(decided.first_node),
+                node = self.execution.names.node(node)
             );
             return Some((AGREEMENT, detail));
         }
 
         if self.decided.len() != vec_index(entry.index) {
-            let detail = format!("{node} decided index {}, but no node has decided the previous index", entry.index);
+            let detail = format!(
+                "{node} decided index {}, but no node has decided the previous index",
+                entry.index,
+                node = self.execution.names.node(node)
+            );
             return Some((INTEGRITY, detail));
         }
 
@@ -94,8 +101,12 @@ impl ByzantineChecks {
         if self.sent_requests.contains_key(&(entry.number, entry.client, Hash256::of(&entry.payload))) {
             return None;
         }
-        let description = describe(entry, self.execution.term_noun);
-        let detail = format!("{node} decided {description} at index {}, which its client never sent", entry.index);
+        let description = describe(entry, self.execution.term_noun, &self.execution.names);
+        let detail = format!(
+            "{node} decided {description} at index {}, which its client never sent",
+            entry.index,
+            node = self.execution.names.node(node)
+        );
         Some((VALIDITY, detail))
     }
 
@@ -106,7 +117,9 @@ impl ByzantineChecks {
         }
         let detail = format!(
             "index {} in {node}'s log has log time {} µs, but the previous entry has {previous} µs",
-            entry.index, entry.log_time
+            entry.index,
+            entry.log_time,
+            node = self.execution.names.node(node)
         );
         Some((LOG_TIME, detail))
     }
@@ -116,7 +129,10 @@ impl ByzantineChecks {
         let last = image.last_index();
         let previous_last = self.last_durable_index.insert(node, last).unwrap_or_default();
         if last < previous_last {
-            let detail = format!("{node} had entries up to index {previous_last} on disk, but now only up to {last}");
+            let detail = format!(
+                "{node} had entries up to index {previous_last} on disk, but now only up to {last}",
+                node = self.execution.names.node(node)
+            );
             self.report(at, node, (DURABILITY, detail));
         }
 
@@ -131,6 +147,10 @@ impl ByzantineChecks {
 }
 
 impl Checks for ByzantineChecks {
+    fn set_names(&mut self, names: &Arc<Names>) {
+        self.execution.names = Arc::clone(names);
+    }
+
     fn on_request(&mut self, proposal: &Proposal) {
         let key = (proposal.number, proposal.client, Hash256::of(&proposal.payload));
         if !self.sent_requests.contains_key(&key) {
@@ -141,7 +161,10 @@ impl Checks for ByzantineChecks {
     fn on_log_changed(&mut self, step: &AfterStep<'_>, truncate: Option<LogIndex>, append: &[Arc<Entry>]) {
         let AfterStep { at, node, .. } = *step;
         if let Some(from) = truncate {
-            let detail = format!("{node} removed decided entries starting at index {from}");
+            let detail = format!(
+                "{node} removed decided entries starting at index {from}",
+                node = self.execution.names.node(node)
+            );
             self.report(at, node, (INTEGRITY, detail));
         }
         for entry in append {
@@ -167,8 +190,10 @@ impl Checks for ByzantineChecks {
         if commit == LogIndex::ZERO || (decided_term.is_some() && decided_term == local_term) {
             return;
         }
-        let detail =
-            format!("{node} has commit index {commit}, but its log does not match a decided entry at that index");
+        let detail = format!(
+            "{node} has commit index {commit}, but its log does not match a decided entry at that index",
+            node = self.execution.names.node(node)
+        );
         self.report(at, node, (COMMIT_IS_DECIDED, detail));
     }
 

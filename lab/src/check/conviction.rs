@@ -2,6 +2,7 @@
 //!
 //! The simulator knows which nodes are Byzantine, whereas the nodes only see signed statements.
 
+use quorumscope_core::record::Names;
 use quorumscope_core::replica::evidence::Conviction;
 use quorumscope_core::types::NodeId;
 
@@ -10,12 +11,18 @@ pub(crate) fn check_conviction(
     node: NodeId,
     conviction: &Conviction,
     is_honest: impl Fn(NodeId) -> bool,
+    names: &Names,
 ) -> Option<String> {
     let Conviction { culprit, offence, .. } = conviction;
     if !is_honest(*culprit) {
         return None;
     }
-    Some(format!("{node} records the honest node {culprit} as convicted ({})", offence.name()))
+    Some(format!(
+        "{node} records the honest node {culprit} as convicted ({})",
+        offence.name(),
+        node = names.node(node),
+        culprit = names.node(*culprit)
+    ))
 }
 
 #[cfg(test)]

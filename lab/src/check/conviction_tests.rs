@@ -7,6 +7,7 @@
 use std::sync::Arc;
 
 use quorumscope_core::crypto::{Hash256, InvalidSignature, SignatureCheck, Verifier};
+use quorumscope_core::record::Names;
 use quorumscope_core::replica::evidence::Offence;
 
 use super::*;
@@ -20,7 +21,7 @@ fn only_conviction_of_honest_node_is_violation() {
     let evidence = Hash256::of(b"two words");
     let conviction = Conviction { culprit: NodeId(2), offence: Offence::TwoValues, evidence, instance: 0 };
     let violation_if_byzantine =
-        |byzantine: u32| check_conviction(NodeId(1), &conviction, |node| node != NodeId(byzantine));
+        |byzantine: u32| check_conviction(NodeId(1), &conviction, |node| node != NodeId(byzantine), Names::NONE);
     assert_eq!(violation_if_byzantine(2), None);
     assert_eq!(violation_if_byzantine(3).as_deref(), Some("n1 records the honest node n2 as convicted (two-values)"));
 }

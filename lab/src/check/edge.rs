@@ -11,6 +11,7 @@ use quorumscope_core::entry::EntryKind;
 use quorumscope_core::machine::any::AnyMachine;
 use quorumscope_core::machine::session::Sessions;
 use quorumscope_core::membership::Membership;
+use quorumscope_core::record::Names;
 use quorumscope_core::types::{LogIndex, NodeId};
 
 use super::oracle::{Decided, Finding, vec_index};
@@ -57,7 +58,7 @@ impl ReferenceState {
     }
 
     /// Compares an edge's state with its part of the full state, if the configuration lists the edge.
-    pub(super) fn compare(&self, node: NodeId, state: &Sessions<AnyMachine>) -> Option<Finding> {
+    pub(super) fn compare(&self, node: NodeId, state: &Sessions<AnyMachine>, names: &Names) -> Option<Finding> {
         let edge = self.members.edge(node)?;
         let projection = self.machine.project(&edge.ranges);
         if projection.digest() == state.digest() {
@@ -68,7 +69,8 @@ impl ReferenceState {
             "the {component} of {node} at index {} is {}, but its subscribed part of the full state is {}",
             self.applied,
             state.digest(),
-            projection.digest()
+            projection.digest(),
+            node = names.node(node)
         );
         Some((EDGE_STATE, detail))
     }
@@ -114,8 +116,9 @@ mod tests {
         assert!(!reference.advance(&committed, LogIndex(5)), "entries unknown to the oracle are not compared");
         assert!(reference.advance(&committed, LogIndex(4)));
         let full_state = reference.machine.clone();
-        let violation =
-            |ranges: &[u64]| reference.compare(EDGE, &full_state.project(ranges)).map(|(property, _)| property);
+        let violation = |ranges: &[u64]| {
+            reference.compare(EDGE, &full_state.project(ranges), Names::NONE).map(|(property, _)| property)
+        };
         assert_eq!(violation(&[range_of("x")]), None);
         assert_eq!(violation(&[range_of("y")]), Some(EDGE_STATE));
         assert_eq!(
@@ -124,7 +127,11 @@ mod tests {
             "the edge holds keys outside its range"
         );
         assert_eq!(violation(&[]), Some(EDGE_STATE));
-        assert_eq!(reference.compare(NodeId(5), &full_state).map(|(property, _)| property), None, "n5 is not an edge");
+        assert_eq!(
+            reference.compare(NodeId(5), &full_state, Names::NONE).map(|(property, _)| property),
+            None,
+            "n5 is not an edge"
+        );
         assert!(reference.is_at_or_before(LogIndex(4)) && !reference.is_at_or_before(LogIndex(3)));
     }
 }

@@ -9,11 +9,11 @@ use litemap::LiteMap;
 use quorumscope_core::entry::{Entry, EntryKind};
 use quorumscope_core::machine::any::AnyCommand;
 use quorumscope_core::machine::session::Payload;
+use quorumscope_core::record::{Endpoint, Names};
 use quorumscope_core::types::{Digest, LogIndex, NodeId, Time};
 
 use super::oracle::{Finding, vec_index};
 use super::property::STATE_MACHINE_SAFETY;
-use crate::text::format_client;
 use crate::view::Violation;
 
 /// The maximum number of violations reported per property and run. Once violated, a property can fail on every event.
@@ -34,6 +34,8 @@ struct FirstApplied {
 pub(crate) struct Execution {
     /// The protocol's word for a term, such as `view`.
     pub(crate) term_noun: &'static str,
+    /// The names for the findings.
+    pub(crate) names: Arc<Names>,
     /// By index: the first entry applied, and its node.
     applied: Arc<Vec<Option<FirstApplied>>>,
     /// By index: the state of the first node that took or installed a snapshot there.
@@ -46,6 +48,7 @@ impl Execution {
     pub(crate) fn new(term_noun: &'static str) -> Self {
         Self {
             term_noun,
+            names: Arc::default(),
             applied: Arc::default(),
             states: Arc::default(),
             findings: Vec::new(),
@@ -63,10 +66,12 @@ impl Execution {
             if Arc::ptr_eq(first, entry) || first == entry {
                 return;
             }
-            let (description, first_description) = describe_both(entry, first, self.term_noun);
+            let (description, first_description) = describe_both(entry, first, self.term_noun, &self.names);
             let detail = format!(
                 "{node} applied {description} at index {}, but {first_node} applied {first_description}",
-                entry.index
+                entry.index,
+                node = self.names.node(node),
+                first_node = self.names.node(*first_node)
             );
             self.report(at, Some(node), (STATE_MACHINE_SAFETY, detail));
             return;
@@ -86,8 +91,11 @@ impl Execution {
             return;
         };
         if *first != state {
-            let detail =
-                format!("the state of {node} at index {index} is {state}, but that of {first_node} was {first}");
+            let detail = format!(
+                "the state of {node} at index {index} is {state}, but that of {first_node} was {first}",
+                node = self.names.node(node),
+                first_node = self.names.node(*first_node)
+            );
             self.report(at, Some(node), (STATE_MACHINE_SAFETY, detail));
         }
     }
@@ -113,17 +121,19 @@ impl Execution {
 }
 
 /// Describes the content of an entry: `Ann's “set x = 1”`. Other payloads are named by their request number.
-pub(crate) fn describe_content(entry: &Entry) -> String {
+pub(crate) fn describe_content(entry: &Entry, names: &Names) -> String {
     let Entry { client, number, .. } = entry;
     match entry.kind {
         EntryKind::Command => match command_text(entry) {
-            Some(command) => format!("{}'s “{command}”", format_client(*client)),
-            None => format!("{client} {number}"),
+            Some(command) => format!("{}'s “{command}”", names.client(*client)),
+            None => format!("{client} {number}", client = names.given_or_id(Endpoint::Client(*client))),
         },
         EntryKind::Configuration => "a configuration".into(),
         EntryKind::NoOp => "a no-op".into(),
         EntryKind::Tick => "a tick".into(),
-        EntryKind::Elided => format!("{client} {number} without its payload"),
+        EntryKind::Elided => {
+            format!("{client} {number} without its payload", client = names.given_or_id(Endpoint::Client(*client)))
+        }
     }
 }
 
@@ -138,8 +148,8 @@ fn command_text(entry: &Entry) -> Option<String> {
 }
 
 /// Describes an entry by its content and its term: `a no-op (view 2)`.
-pub(crate) fn describe(entry: &Entry, term_noun: &str) -> String {
-    let content = describe_content(entry);
+pub(crate) fn describe(entry: &Entry, term_noun: &str, names: &Names) -> String {
+    let content = describe_content(entry, names);
     let term = entry.term.within_instance().0;
     match entry.term.instance() {
         0 => format!("{content} ({term_noun} {term})"),
@@ -148,9 +158,9 @@ pub(crate) fn describe(entry: &Entry, term_noun: &str) -> String {
 }
 
 /// Describes two entries with enough detail to tell them apart.
-pub(crate) fn describe_both(first: &Entry, second: &Entry, term_noun: &str) -> (String, String) {
-    let first_text = describe(first, term_noun);
-    let second_text = describe(second, term_noun);
+pub(crate) fn describe_both(first: &Entry, second: &Entry, term_noun: &str, names: &Names) -> (String, String) {
+    let first_text = describe(first, term_noun, names);
+    let second_text = describe(second, term_noun, names);
     if first_text != second_text {
         return (first_text, second_text);
     }

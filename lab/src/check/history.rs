@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use quorumscope_core::machine::any::AnyCommand;
 use quorumscope_core::machine::kv::{CommandResult, Operation};
+use quorumscope_core::record::Names;
 use quorumscope_core::types::{ClientId, RequestNumber, Time, WallTime};
 
 /// An operation's outcome, as its client knows it.
@@ -41,11 +42,18 @@ pub(super) struct Invocation {
 /// The client operations in invocation order. Clones are copy-on-write.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct History {
+    /// The names by which a verdict calls nodes and clients.
+    pub(crate) names: Arc<Names>,
     pub(super) operations: Arc<Vec<Invocation>>,
     event_count: u64,
 }
 
 impl History {
+    /// An empty history of a run with these names.
+    pub(crate) fn with_names(names: Arc<Names>) -> Self {
+        Self { names, ..Self::default() }
+    }
+
     /// Records the invocation of an operation. Do not call this for retries of the same request number.
     pub fn invoke(&mut self, at: Time, client: ClientId, number: RequestNumber, operation: AnyCommand) {
         let order = self.next_order();

@@ -21,11 +21,13 @@
 //! If the same values are written repeatedly, the search may need exponentially many steps (Gibbons and Korach). When
 //! the budget runs out, the result is *undecided*, and callers report it as neither a pass nor a failure.
 
+use crate::text::TemplateValue as _;
 use std::collections::BTreeMap;
 
 use quorumscope_core::internal::small_sort;
 use quorumscope_core::machine::any::AnyCommand;
 use quorumscope_core::machine::kv::Operation;
+use quorumscope_core::record::Names;
 use quorumscope_core::types::{TimeDelta, WallTime};
 
 use super::block::{self, ABSENT, Block, NEVER, Value, ValueId};
@@ -62,7 +64,7 @@ pub fn check(history: &History, budget: u64) -> Verdict {
     let mut is_undecided = false;
     for (key_name, operations) in keys {
         if operations.iter().any(|invocation| swap::has_revision(invocation)) {
-            match swap::check(key_name, &operations, &mut steps_left) {
+            match swap::check(key_name, &operations, &mut steps_left, &history.names) {
                 Verdict::Linearizable => {}
                 Verdict::Undecided => is_undecided = true,
                 verdict @ Verdict::NotLinearizable(_) => return verdict,
@@ -72,7 +74,7 @@ pub fn check(history: &History, budget: u64) -> Verdict {
         let key = KeyHistory::new(key_name, operations);
         match key.is_linearizable(Prefix::ALL, &mut steps_left) {
             Some(true) => {}
-            Some(false) => return Verdict::NotLinearizable(key.explain(budget)),
+            Some(false) => return Verdict::NotLinearizable(key.explain(budget, &history.names)),
             None => is_undecided = true,
         }
     }
@@ -234,13 +236,13 @@ impl<'a> KeyHistory<'a> {
         blocks
     }
 
-    fn explain(&self, mut steps_left: u64) -> String {
-        let contradiction = self.first_contradiction(&mut steps_left);
+    fn explain(&self, mut steps_left: u64, names: &Names) -> String {
+        let contradiction = self.first_contradiction(&mut steps_left, names);
         contradiction.unwrap_or_else(|| format!("the operations on {} have no valid linearization", self.key_name))
     }
 
     /// Describes the first response that no linearization explains, and the values that would have been valid.
-    fn first_contradiction(&self, steps_left: &mut u64) -> Option<String> {
+    fn first_contradiction(&self, steps_left: &mut u64, names: &Names) -> Option<String> {
         let response_order = |invocation: &Invocation| match invocation.outcome {
             Outcome::Completed { order, .. } => Some(order),
             Outcome::Pending | Outcome::Rejected => None,
@@ -262,7 +264,11 @@ impl<'a> KeyHistory<'a> {
             return None;
         };
         let returned_id = self.value_id(returned.as_deref());
-        let summary = format!("{client}{number} {operation} returned {}", self.describe_value(returned_id));
+        let summary = format!(
+            "{client}{number} {operation} returned {}",
+            self.describe_value(returned_id),
+            client = client.format(names)
+        );
 
         // Skip the values that were certainly overwritten before the invocation.
         let writes = || self.operations.iter().filter(|write| written_value(write).is_some());

@@ -112,7 +112,8 @@ impl FaultFreePeriod {
             }
         }
 
-        let leader_text = leader.map_or_else(String::new, |leader| format!(" {leader} is leader,"));
+        let leader_text = leader
+            .map_or_else(String::new, |leader| format!(" {leader} is leader,", leader = history.names.node(leader)));
         let mut property = LIVENESS;
         let detail = if leader.is_none() && self.transfer.is_some() {
             format!("fault-free since {begins} ms, but there is no leader at {deadline} ms")

@@ -44,7 +44,7 @@ use quorumscope_core::log::Log;
 use quorumscope_core::machine::any::AnyMachine;
 use quorumscope_core::machine::session::Sessions;
 use quorumscope_core::membership::Membership;
-use quorumscope_core::record::{AnyHard, Role};
+use quorumscope_core::record::{AnyHard, Names, Role};
 use quorumscope_core::snapshot::{LogBase, Snapshot};
 use quorumscope_core::storage::DiskImage;
 use quorumscope_core::types::{Digest, LogIndex, NodeId, Term, Time};
@@ -100,6 +100,9 @@ dyn_clone::clone_trait_object!(Checks);
 
 /// The safety checkers of a protocol. The simulator calls these hooks as events occur.
 pub trait Checks: dyn_clone::DynClone + early::CommittedLog + Send + Sync {
+    /// Sets the names by which the findings call nodes and clients.
+    fn set_names(&mut self, names: &Arc<Names>);
+
     /// Records a client's request or retry. The default ignores it, for protocols that trust clients.
     fn on_request(&mut self, _proposal: &Proposal) {}
 

@@ -18,6 +18,7 @@ use quorumscope_core::entry::Entry;
 use quorumscope_core::log::Log;
 use quorumscope_core::membership::Membership;
 use quorumscope_core::quorum::{Majority, QuorumSystem as _};
+use quorumscope_core::record::Names;
 use quorumscope_core::snapshot::LogBase;
 use quorumscope_core::types::{LogIndex, NodeId, Term};
 use smallvec::SmallVec;
@@ -50,6 +51,8 @@ struct VoterRecord {
 /// Tracks the durable copies of each entry.
 #[derive(Clone, Debug)]
 pub(super) struct Oracle {
+    /// The names for the findings.
+    pub(super) names: Arc<Names>,
     /// The quorum system of each term, from its leader's active configuration.
     quorums: LiteMap<Term, Majority>,
     initial_quorum: Majority,
@@ -72,6 +75,7 @@ pub(crate) fn vec_index(index: LogIndex) -> usize {
 impl Oracle {
     pub(super) fn new(voters: &[NodeId]) -> Self {
         Self {
+            names: Arc::default(),
             quorums: LiteMap::new(),
             initial_quorum: Majority::new(&Membership::from_voters(voters.to_vec()), false),
             voters: LiteMap::new(),
@@ -134,7 +138,7 @@ impl Oracle {
             let is_known_to_leader = decided.in_term <= term;
             let is_appended_again = terms.get(vec_index(decided.entry.index)) == Some(removed_term);
             if is_known_to_leader && decided.entry.term == *removed_term && !is_appended_again {
-                return Some(durability_violation(decided, node, "has removed it from its log"));
+                return Some(durability_violation(decided, node, "has removed it from its log", names));
             }
         }
         None
@@ -165,7 +169,7 @@ impl Oracle {
     pub(super) fn on_durable(&mut self, node: NodeId, image: StoredLog<'_>, from: LogIndex) -> Vec<Finding> {
         let mut findings = Vec::new();
         let voter = voter_record(&mut self.voters, node);
-        if let Some(finding) = check_no_committed_entry_lost(&self.decided, node, voter, image, from) {
+        if let Some(finding) = check_no_committed_entry_lost(&self.decided, node, voter, image, from, &self.names) {
             findings.push(finding);
         }
         let snapshot = image.snapshot.map_or(LogIndex::ZERO, |snapshot| snapshot.meta.index);
@@ -267,10 +271,10 @@ impl Oracle {
                 if decided.entry.term != local_entry.term {
                     let detail = format!(
                         "{} was committed at index {} in term {}, but {} is committed there in term {}",
-                        describe_content(&decided.entry),
+                        describe_content(&decided.entry, &self.names),
                         local_entry.index,
                         decided.in_term.0,
-                        describe_content(&local_entry),
+                        describe_content(&local_entry, &self.names),
                         entry.term.0
                     );
                     return Some((DECIDED_IS_FINAL, detail));
@@ -331,6 +335,7 @@ fn check_no_committed_entry_lost(
     voter: &VoterRecord,
     image: StoredLog<'_>,
     from: LogIndex,
+    names: &Names,
 ) -> Option<Finding> {
     let start = vec_index(from);
     let terms = voter.disk_terms.get(start..)?.iter().zip(voter.memory_terms.get(start..)?);
@@ -346,19 +351,20 @@ fn check_no_committed_entry_lost(
             Some(term) => format!("now stores an entry of term {} there", term.0),
             None => format!("now stores entries only up to index {}", image.last_index()),
         };
-        return Some(durability_violation(committed, node, &cause));
+        return Some(durability_violation(committed, node, &cause, names));
     }
     None
 }
 
 /// Reports that `node` has lost a committed entry. `loss` completes a sentence about the node.
-fn durability_violation(decided: &Decided, node: NodeId, loss: &str) -> Finding {
+fn durability_violation(decided: &Decided, node: NodeId, loss: &str, names: &Names) -> Finding {
     let Decided { entry, in_term } = decided;
     let detail = format!(
         "{} was committed at index {} in term {}, but {node} {loss}",
-        describe_content(entry),
+        describe_content(entry, names),
         entry.index,
-        in_term.0
+        in_term.0,
+        node = names.node(node)
     );
     (DURABILITY, detail)
 }

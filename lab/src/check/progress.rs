@@ -7,9 +7,11 @@
 
 use std::collections::VecDeque;
 
+use quorumscope_core::record::Names;
 use quorumscope_core::types::{ClientId, LogIndex, NodeId, Term, Time, TimeDelta};
 
 use super::property::{COMMITS_UNDER_LOAD, LATENCY_UNDER_LOAD, REPLICAS_CONVERGE, VIEWS_STABILIZE};
+use crate::text::TemplateValue as _;
 use crate::view::Violation;
 
 /// A replica is *current* if it has applied all that was committed this many samples ago.
@@ -84,6 +86,7 @@ struct ClientSnapshot {
 /// The checks of one steady period.
 #[derive(Clone, Debug)]
 pub(crate) struct ProgressChecks {
+    names: Names,
     bounds: Bounds,
     began_at: Time,
     /// The committed index of the latest samples, oldest first.
@@ -103,11 +106,12 @@ pub(crate) struct ProgressChecks {
 
 impl ProgressChecks {
     /// Begins a period at its first sample.
-    pub(crate) fn new(bounds: Bounds, first: &Sample) -> Self {
+    pub(crate) fn new(bounds: Bounds, first: &Sample, names: &Names) -> Self {
         let snapshots: Vec<ClientSnapshot> =
             first.clients.iter().map(|client| ClientSnapshot::new(first, client)).collect();
         Self {
             bounds,
+            names: names.clone(),
             began_at: first.at,
             committed: VecDeque::new(),
             lagging: vec![None; first.replicas.len()],
@@ -182,7 +186,8 @@ impl ProgressChecks {
                     micros_to_millis(lagging.since.0),
                     micros_to_millis(lagging.allowance.0),
                     lagging.applied,
-                    sample.committed
+                    sample.committed,
+                    node = self.names.node(node)
                 );
                 self.report(sample, Some(node), REPLICAS_CONVERGE, detail);
             }
@@ -202,7 +207,7 @@ impl ProgressChecks {
                 let detail = format!(
                     "{current_voters} honest voters are connected and current, but {} has had no response since {} ms, and \
                      the bound is {} ms: the committed index went from {} to {}",
-                    client.client,
+                    client.client.format(&self.names),
                     micros_to_millis(earlier.at.0),
                     micros_to_millis(self.bounds.response.0),
                     earlier.committed,
@@ -251,7 +256,7 @@ impl ProgressChecks {
                 let detail = format!(
                     "{} has completed only {operations} operations since {} ms, one in {} ms with pauses of up to {} \
                      ms, but the links and disks allow a mean latency of {} ms",
-                    client.client,
+                    client.client.format(&self.names),
                     micros_to_millis(earlier.at.0),
                     micros_to_millis(elapsed.0 / operations.max(1)),
                     micros_to_millis(client.max_think_time.0),

@@ -1,6 +1,7 @@
 //! Tests of the progress checks, on samples that are 100 ms apart.
 
 use super::*;
+use quorumscope_core::record::Names;
 
 const BOUNDS: Bounds = Bounds {
     quorum: 2,
@@ -35,7 +36,7 @@ fn violations_after(bounds: Bounds, change: impl Fn(u64, &mut Sample)) -> Vec<Vi
         change(tick, &mut sample);
         sample
     };
-    let mut checks = ProgressChecks::new(bounds, &sample(0));
+    let mut checks = ProgressChecks::new(bounds, &sample(0), Names::NONE);
     for tick in 0..200 {
         checks.observe(&sample(tick), &|_| ALLOWANCE);
     }

@@ -17,7 +17,7 @@ use quorumscope_core::entry::{Entry, EntryKind};
 use quorumscope_core::log::Log;
 use quorumscope_core::machine::any::AnyMachine;
 use quorumscope_core::machine::session::Sessions;
-use quorumscope_core::record::Role;
+use quorumscope_core::record::{Names, Role};
 use quorumscope_core::types::{Digest, LogIndex, NodeId, Term, Time};
 
 use super::early::{CommittedLog, RequestKey};
@@ -71,13 +71,21 @@ impl RaftChecks {
 }
 
 impl Checks for RaftChecks {
+    fn set_names(&mut self, names: &Arc<Names>) {
+        self.execution.names = Arc::clone(names);
+        self.oracle.names = Arc::clone(names);
+    }
+
     fn on_log_changed(&mut self, step: &AfterStep<'_>, truncate: Option<LogIndex>, append: &[Arc<Entry>]) {
         let AfterStep { at, node, is_leader, term, log, members } = *step;
         if let Some(from) = truncate
             && is_leader
         {
-            let detail =
-                format!("{node} removed its own entries starting at index {from} while leading term {}", term.0);
+            let detail = format!(
+                "{node} removed its own entries starting at index {from} while leading term {}",
+                term.0,
+                node = self.execution.names.node(node)
+            );
             self.report(at, Some(node), (LEADER_APPEND_ONLY, detail));
         }
         for entry in append {
@@ -111,9 +119,18 @@ impl Checks for RaftChecks {
             }
             Some(first) => {
                 let detail = if *first == node {
-                    format!("{node} was elected a second time in term {}", term.0)
+                    format!(
+                        "{node} was elected a second time in term {}",
+                        term.0,
+                        node = self.execution.names.node(node)
+                    )
                 } else {
-                    format!("{first} and {node} were both elected in term {}", term.0)
+                    format!(
+                        "{first} and {node} were both elected in term {}",
+                        term.0,
+                        node = self.execution.names.node(node),
+                        first = self.execution.names.node(*first)
+                    )
                 };
                 self.report(at, Some(node), (ELECTION_SAFETY, detail));
             }
@@ -135,12 +152,14 @@ impl Checks for RaftChecks {
         let detail = match committed_term.map(format_term) {
             Some(term) => {
                 format!(
-                    "{node} considers index {commit} committed with {local_term}, but the committed entry has {term}"
+                    "{node} considers index {commit} committed with {local_term}, but the committed entry has {term}",
+                    node = self.execution.names.node(node)
                 )
             }
             None => format!(
                 "{node} considers index {commit} ({local_term}) committed, but only entries up to {} are committed",
-                decided.len()
+                decided.len(),
+                node = self.execution.names.node(node)
             ),
         };
         self.report(at, Some(node), (COMMIT_IS_DECIDED, detail));
@@ -183,7 +202,7 @@ impl Checks for RaftChecks {
         let mut reference = previous.unwrap_or_else(|| Arc::new(ReferenceState::new(new_machine())));
         // If the oracle is behind the edge, another check reports it.
         if Arc::make_mut(&mut reference).advance(self.oracle.decided(), through)
-            && let Some(finding) = reference.compare(node, state)
+            && let Some(finding) = reference.compare(node, state, &self.execution.names)
         {
             self.report(at, Some(node), finding);
         }
@@ -232,7 +251,11 @@ impl RaftChecks {
         if first.previous_term != previous_term {
             let detail = format!(
                 "index {index} (term {}) follows term {} in {node}'s log, but term {} in {}'s",
-                entry.term.0, previous_term.0, first.previous_term.0, first.first_holder
+                entry.term.0,
+                previous_term.0,
+                first.previous_term.0,
+                self.execution.names.node(first.first_holder),
+                node = self.execution.names.node(node)
             );
             return Some((LOG_MATCHING, detail));
         }
@@ -241,10 +264,12 @@ impl RaftChecks {
         if Arc::ptr_eq(&first.entry, entry) || first.entry == *entry || is_elided_copy() {
             return None;
         }
-        let (description, first_description) = describe_both(entry, &first.entry, self.execution.term_noun);
+        let (description, first_description) =
+            describe_both(entry, &first.entry, self.execution.term_noun, &self.execution.names);
         let detail = format!(
             "index {index} is {description} in {node}'s log, but {first_description} in {}'s",
-            first.first_holder
+            self.execution.names.node(first.first_holder),
+            node = self.execution.names.node(node)
         );
         Some((LOG_MATCHING, detail))
     }
@@ -263,7 +288,9 @@ impl RaftChecks {
         }
         let detail = format!(
             "log time decreased: index {} in {node}'s log has {} µs, but the previous entry has {previous} µs",
-            entry.index, entry.log_time
+            entry.index,
+            entry.log_time,
+            node = self.execution.names.node(node)
         );
         Some((LOG_TIME, detail))
     }
@@ -279,8 +306,9 @@ impl RaftChecks {
         let detail = format!(
             "{node} leads term {} without {}, which was committed at index {index} in term {}",
             term.0,
-            describe_content(&missing.entry),
-            missing.in_term.0
+            describe_content(&missing.entry, &self.execution.names),
+            missing.in_term.0,
+            node = self.execution.names.node(node)
         );
         Some((LEADER_COMPLETENESS, detail))
     }

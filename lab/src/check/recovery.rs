@@ -6,11 +6,13 @@
 
 use quorumscope_core::membership::{Membership, MembershipChange};
 use quorumscope_core::quorum::ByzantineQuorum;
+use quorumscope_core::record::Names;
 use quorumscope_core::types::{ClientId, LogIndex, NodeId, Term, Time, TimeDelta, WallTime};
 
 use super::liveness::Unchecked;
 use super::log_time::TimeSample;
 use super::property::{CHANGES_FINISH, KEYS_EXPIRE, READINESS, REQUESTS_COMPLETE, TERMS_SETTLE, VOTERS_VOTE};
+use crate::text::TemplateValue as _;
 use crate::view::Violation;
 
 /// A voter must miss the commits of this many samples. It may miss a few, because a quorum does not wait for it.
@@ -84,6 +86,7 @@ pub(crate) struct VoterSample {
 /// The state of the checks in one fault-free period.
 #[derive(Clone, Debug)]
 pub(crate) struct RecoveryChecks {
+    names: Names,
     guarantees: Guarantees,
     began_at: Time,
     previous: Sample,
@@ -130,9 +133,10 @@ struct PendingChange {
 
 impl RecoveryChecks {
     /// Begins the checks at the time of `first`.
-    pub(crate) fn new(guarantees: Guarantees, first: &Sample) -> Self {
+    pub(crate) fn new(guarantees: Guarantees, first: &Sample, names: &Names) -> Self {
         Self {
             guarantees,
+            names: names.clone(),
             began_at: first.at,
             previous: first.clone(),
             min_time: WallTime(0),
@@ -204,7 +208,12 @@ impl RecoveryChecks {
         if sample.at <= since + self.guarantees.response + self.queueing_time() {
             return None;
         }
-        Some(sample.violation(REQUESTS_COMPLETE, None, &format!("{client} has waited for a response"), since))
+        Some(sample.violation(
+            REQUESTS_COMPLETE,
+            None,
+            &format!("{client} has waited for a response", client = client.format(&self.names)),
+            since,
+        ))
     }
 
     fn check_voters(&mut self, sample: &Sample, violations: &mut Vec<Violation>) {
@@ -220,7 +229,8 @@ impl RecoveryChecks {
             if let Some((_, since)) = state.overdue
                 && sample.at - since > within
             {
-                let problem = format!("a key or session on {node} has been due to expire");
+                let problem =
+                    format!("a key or session on {node} has been due to expire", node = self.names.node(node));
                 violations.push(sample.violation(KEYS_EXPIRE, Some(node), &problem, since));
             }
 
@@ -230,7 +240,8 @@ impl RecoveryChecks {
                     && absence.samples >= MISSED_SAMPLES
                     && sample.at - since > within
                 {
-                    let problem = format!("the cluster commits, but {node} has not {action}");
+                    let problem =
+                        format!("the cluster commits, but {node} has not {action}", node = self.names.node(node));
                     violations.push(sample.violation(VOTERS_VOTE, Some(node), &problem, since));
                 }
             }
@@ -254,7 +265,8 @@ impl RecoveryChecks {
         {
             let since = invoked.max(self.members_since).max(state.healthy_since);
             if sample.at > since + self.guarantees.response + self.queueing_time() {
-                let problem = format!("a request has been pending in the driver of {node}");
+                let problem =
+                    format!("a request has been pending in the driver of {node}", node = self.names.node(node));
                 violations.push(sample.violation(REQUESTS_COMPLETE, Some(node), &problem, since));
             }
         }
@@ -265,7 +277,7 @@ impl RecoveryChecks {
         }
         let since = *state.unready_since.get_or_insert(sample.at);
         if sample.at - since > self.guarantees.response {
-            let problem = format!("{node} has kept up without being ready");
+            let problem = format!("{node} has kept up without being ready", node = self.names.node(node));
             violations.push(sample.violation(READINESS, Some(node), &problem, since));
         }
     }
@@ -429,7 +441,7 @@ mod tests {
             block_time: TimeDelta(SECOND_US),
             terms: 4,
         };
-        let mut checks = RecoveryChecks::new(guarantees, &sample(1));
+        let mut checks = RecoveryChecks::new(guarantees, &sample(1), Names::NONE);
         let violation = (1..40).find_map(|second| checks.observe(sample(second)).pop())?;
         Some((violation.property, violation.at.0 / SECOND_US))
     }

@@ -10,6 +10,7 @@
 //! Log time is not modelled, so a value with a TTL may expire at any moment. The previous value returned by an update
 //! is not checked either, because its revision is more precise.
 
+use crate::text::TemplateValue as _;
 use core::hash::{Hash, Hasher as _};
 use std::collections::BTreeMap;
 
@@ -17,6 +18,7 @@ use quorumscope_core::digest::DigestChain;
 use quorumscope_core::internal::small_sort;
 use quorumscope_core::machine::any::AnyCommand;
 use quorumscope_core::machine::kv::{Action, CommandResult, Condition, Operation, Revisions, WriteResult};
+use quorumscope_core::record::Names;
 use quorumscope_core::types::TimeDelta;
 
 use super::history::{Invocation, Outcome};
@@ -102,7 +104,7 @@ pub(super) fn has_revision(invocation: &Invocation) -> bool {
 }
 
 /// Searches for a linearization of one key's operations. Each step is deducted from the budget `steps_left`.
-pub(super) fn check(key: &str, operations: &[&Invocation], steps_left: &mut u64) -> Verdict {
+pub(super) fn check(key: &str, operations: &[&Invocation], steps_left: &mut u64, names: &Names) -> Verdict {
     let mut search = Search::new(operations);
     let mut visited = BTreeMap::new();
     let mut stack = vec![search.new_frame(None, Register::default(), None, 0, 0)];
@@ -138,7 +140,7 @@ pub(super) fn check(key: &str, operations: &[&Invocation], steps_left: &mut u64)
     }
 
     let culprit = search.calls.iter().find(|call| call.responded_at == furthest_deadline);
-    let description = culprit.map(|call| describe_response(call.invocation)).unwrap_or_default();
+    let description = culprit.map(|call| describe_response(call.invocation, names)).unwrap_or_default();
     Verdict::NotLinearizable(format!("{description}, which no linearization of the operations on {key} allows"))
 }
 
@@ -380,14 +382,17 @@ fn hash_of(value: &impl Hash) -> u64 {
     chain.finish()
 }
 
-fn describe_response(Invocation { client, number, operation, outcome, response, .. }: &Invocation) -> String {
+fn describe_response(
+    Invocation { client, number, operation, outcome, response, .. }: &Invocation,
+    names: &Names,
+) -> String {
     let result = match (response, outcome) {
         (Some(CommandResult::Written { written, .. }), _) => written.to_string(),
         (Some(CommandResult::Item(Some(item))), _) => item.to_string(),
         (_, Outcome::Completed { returned: Some(value), .. }) => value.clone(),
         _ => "nothing".into(),
     };
-    format!("{client}{number} {operation} returned \"{result}\"")
+    format!("{client}{number} {operation} returned \"{result}\"", client = client.format(names))
 }
 
 #[cfg(test)]

@@ -176,7 +176,9 @@ impl ProgressMonitor {
         };
 
         self.stall_risk = self.stall_risk.or(sample.stall_risk);
-        let checks = self.recovery.get_or_insert_with(|| RecoveryChecks::new(recovery_guarantees(run), &sample));
+        let checks = self.recovery.get_or_insert_with(|| {
+            RecoveryChecks::new(recovery_guarantees(run), &sample, &run.simulation().setup().names)
+        });
         for property in checks.exercised_by(&sample) {
             if !self.result.exercised.contains(&property) {
                 self.result.exercised.push(property);

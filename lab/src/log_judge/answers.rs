@@ -1,5 +1,6 @@
 //! Words the judge's results, for the page and the command line.
 
+use quorumscope_core::record::Names;
 use quorumscope_core::types::{LogIndex, NodeId, Term};
 
 use super::{Candidate, History, Leadership, LogEnd, Loss, NodeLog, candidates, losses, safe_index, votes_needed};
@@ -73,13 +74,13 @@ impl Answer {
                 Some(_) | None => "These logs can occur.".into(),
             },
             Self::Election(Candidate { node, voters, can_win: true }) => {
-                format!("{node} can win the next election, with votes from {}.", format_nodes(voters))
+                format!("{node} can win the next election, with votes from {}.", format_nodes(voters, Names::NONE))
             }
             Self::Election(Candidate { node, voters, can_win: false }) => format!(
                 "{node} cannot win the next election: it needs {} votes, and can get only those of {}. Any other node \
                  that is running has a more up-to-date log.",
                 votes_needed(nodes),
-                format_nodes(voters)
+                format_nodes(voters, Names::NONE)
             ),
             Self::Safe(LogIndex(0), _) => "No entry is safe yet.".into(),
             Self::Safe(index, term) => format!(

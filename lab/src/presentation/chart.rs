@@ -8,14 +8,14 @@
 use std::sync::Arc;
 
 use quorumscope_core::entry::EntryRef;
-use quorumscope_core::record::{AnyMessage, Body, Endpoint};
+use quorumscope_core::record::{AnyMessage, Body, Endpoint, Names};
 use quorumscope_core::types::{ClientId, NodeId, RequestNumber, Sequence, Term, Time};
 
 use super::lanes::{Flight, FlightEnd};
 use super::timeline::{MarkKind, Timeline};
 use super::view_model::{self, Topic};
 use crate::protocols;
-use crate::text::text;
+use crate::text::{named_text, text};
 use crate::view::Content;
 
 mod sort;
@@ -145,8 +145,8 @@ impl RoundKey {
         if self.term.instance() == 0 { self.term.in_instance(self.epoch) } else { self.term }
     }
 
-    fn fill_template(&self, template: &str) -> String {
-        text!(template, term = self.term.within_instance().0, number = self.number, owner = self.owner)
+    fn fill_template(&self, template: &str, names: &Names) -> String {
+        named_text!(names, template, term = self.term.within_instance().0, number = self.number, owner = self.owner)
     }
 }
 
@@ -246,9 +246,9 @@ impl Charts {
             if let Some(key) = phase_key
                 && key.kind.is_chained
             {
-                round_label = key.fill_template(key.kind.label);
+                round_label = key.fill_template(key.kind.label, timeline.names());
                 for template in key.kind.abbreviations {
-                    round_abbreviations.push(key.fill_template(template));
+                    round_abbreviations.push(key.fill_template(template, timeline.names()));
                 }
             }
 
@@ -257,7 +257,7 @@ impl Charts {
                 round: round_label,
                 round_abbreviations,
                 title: round_title(round, timeline),
-                short_title: short_round_title(round),
+                short_title: short_round_title(round, timeline.names()),
                 term: phase_key.map(RoundKey::global_term),
                 flights,
                 down: crashed_nodes(timeline, start_time),
@@ -285,15 +285,15 @@ fn vote_location(round: &Round) -> Option<VoteLocation> {
     Some(VoteLocation { topic, term: key.global_term(), requests: round.requests.clone() })
 }
 
-fn short_round_title(round: &Round) -> String {
+fn short_round_title(round: &Round, names: &Names) -> String {
     match round.key {
-        Some(key) => key.fill_template(key.kind.title),
+        Some(key) => key.fill_template(key.kind.title, names),
         None => "Request, not ordered yet".into(),
     }
 }
 
 fn round_title(round: &Round, timeline: &Timeline) -> String {
-    let name = short_round_title(round);
+    let name = short_round_title(round, timeline.names());
     let operation =
         round.messages_in(ColumnKind::Request).find_map(|message| match &timeline.record(message.position)?.body {
             Body::RequestSent { operation, .. } => Some(operation),
@@ -309,13 +309,15 @@ fn round_title(round: &Round, timeline: &Timeline) -> String {
 fn flight_of_message(message: &ChartMessage, timeline: &Timeline) -> Option<Flight> {
     let record = timeline.record(message.position)?;
     let display = match &record.body {
-        Body::Sent { message, .. } => view_model::peer_message_display(message),
-        Body::RequestSent { number, operation, .. } => {
-            view_model::message_display(&Content::Request { number: *number, operation: Arc::clone(operation) })
-        }
-        Body::ResponseSent { number, outcome, .. } => {
-            view_model::message_display(&Content::Response { number: *number, outcome: outcome.clone() })
-        }
+        Body::Sent { message, .. } => view_model::peer_message_display(message, timeline.names()),
+        Body::RequestSent { number, operation, .. } => view_model::message_display(
+            &Content::Request { number: *number, operation: Arc::clone(operation) },
+            timeline.names(),
+        ),
+        Body::ResponseSent { number, outcome, .. } => view_model::message_display(
+            &Content::Response { number: *number, outcome: outcome.clone() },
+            timeline.names(),
+        ),
         _ => return None,
     };
     let ChartMessage { from, to, departed, end, .. } = *message;

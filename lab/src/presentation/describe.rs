@@ -8,7 +8,7 @@
 use quorumscope_core::event::Event;
 use quorumscope_core::membership::Membership;
 use quorumscope_core::protocol::{Evaluation, Operand, RuleOutcome};
-use quorumscope_core::record::{Body, Record};
+use quorumscope_core::record::{Body, Names, Record};
 use quorumscope_core::rules::Rule;
 use quorumscope_core::types::{LogIndex, NodeId, Sequence, Term};
 
@@ -90,6 +90,8 @@ pub(crate) struct Description {
     pub(crate) step_evaluations: Vec<Evaluation>,
     /// The count in both halves of a joint configuration, if the event's step has made one.
     pub(crate) joint_count: Option<String>,
+    /// The names of the run. Empty unless `wants_text` is set.
+    pub(crate) names: Names,
     values: Vec<(&'static str, String)>,
     sentence: &'static str,
     pub(crate) line: Option<(Importance, &'static str)>,
@@ -111,28 +113,29 @@ pub(crate) struct Description {
 
 /// Binds values to the placeholders in the templates of a [`Description`]: `bind!(out, term, index = last)`.
 macro_rules! bind {
-    ($out:expr, $($values:tt)*) => { $out.bind_values($crate::text::values![$($values)*]) };
+    ($out:expr, $($values:tt)*) => { $out.bind_values($crate::text::placeholders![TemplateValue; $($values)*]) };
 }
 pub(crate) use bind;
 
 impl Description {
-    pub(crate) fn new(node: NodeId, wants_text: bool) -> Self {
-        let mut out = Self { node, wants_text, ..Self::default() };
+    pub(crate) fn new(node: NodeId, wants_text: bool, names: &Names) -> Self {
+        let names = if wants_text { names.clone() } else { Names::default() };
+        let mut out = Self { node, wants_text, names, ..Self::default() };
         bind!(out, node);
         out
     }
 
     /// Starts a description that formats its texts.
-    pub(crate) fn with_text(node: NodeId) -> Self {
+    pub(crate) fn with_text(node: NodeId, names: &Names) -> Self {
         let wants_text = true;
-        Self::new(node, wants_text)
+        Self::new(node, wants_text, names)
     }
 
     /// Extracts the facts of a protocol event, without text. Returns `None` for other records.
     pub(crate) fn facts(record: &Record) -> Option<Self> {
         let Body::Event(event) = &record.body else { return None };
         let wants_text = false;
-        let mut out = Self::new(record.node.unwrap_or_default(), wants_text);
+        let mut out = Self::new(record.node.unwrap_or_default(), wants_text, Names::NONE);
         describe(event, &mut out);
         Some(out)
     }
@@ -140,7 +143,7 @@ impl Description {
     /// Defines placeholders for the templates.
     pub(crate) fn bind_values(&mut self, values: Values<'_>) -> &mut Self {
         if self.wants_text {
-            self.values.extend(values.iter().map(|(name, value)| (*name, value.text())));
+            self.values.extend(values.iter().map(|(name, value)| (*name, value.format(&self.names))));
         }
         self
     }
@@ -221,7 +224,7 @@ impl Description {
     /// Adds a value that determined the outcome to the table below the sentence.
     pub(crate) fn show_value(&mut self, label: &'static str, value: &dyn TemplateValue) -> &mut Self {
         if self.wants_text {
-            self.explanation.values.push((label, value.text()));
+            self.explanation.values.push((label, value.format(&self.names)));
         }
         self
     }

@@ -7,7 +7,7 @@ use quorumscope_core::client::interpret;
 use quorumscope_core::crypto::Hash256;
 use quorumscope_core::machine::session::SessionResponse;
 use quorumscope_core::protocol::Outcome;
-use quorumscope_core::record::Endpoint;
+use quorumscope_core::record::{Endpoint, Names};
 use quorumscope_core::replica::{Batch, Reply};
 use quorumscope_core::types::{NodeId, Term};
 
@@ -49,10 +49,10 @@ struct SentValue {
 
 impl SentValue {
     /// Labels the value so that it differs from `rival`.
-    fn face(&self, rival: &Self) -> Face {
+    fn face(&self, rival: &Self, names: &Names) -> Face {
         let mut face = Face { label: UNKNOWN_VALUE.into(), recipients: self.recipients.clone(), request: None };
         let Some(batch) = &self.batch else { return face };
-        match distinct_request(batch, rival.batch.as_ref().unwrap_or(batch), SHORT_LABEL_CHARS) {
+        match distinct_request(batch, rival.batch.as_ref().unwrap_or(batch), SHORT_LABEL_CHARS, names) {
             Some(request) => {
                 face.label = summarize_requests(&request.label, batch.len());
                 face.request = Some(request.identity);
@@ -130,8 +130,8 @@ impl View {
             return None;
         }
 
-        let mut first = position.faces[0].face(&position.faces[1]);
-        let mut second = position.faces[1].face(&position.faces[0]);
+        let mut first = position.faces[0].face(&position.faces[1], &self.names);
+        let mut second = position.faces[1].face(&position.faces[0], &self.names);
         let rank = |face: &Face| (face.recipients.len(), core::cmp::Reverse(face.recipients.first().copied()));
         if rank(&second) > rank(&first) {
             core::mem::swap(&mut first, &mut second);
@@ -161,7 +161,7 @@ impl View {
 
     /// The label of a batch with requests that has a rival. It is the label of the Byzantine node's face.
     pub(crate) fn disputed_label(&self, batch: &Batch) -> Option<String> {
-        let request = distinct_request(batch, self.rival_batch(batch)?, SHORT_LABEL_CHARS)?;
+        let request = distinct_request(batch, self.rival_batch(batch)?, SHORT_LABEL_CHARS, &self.names)?;
         Some(summarize_requests(&request.label, batch.len()))
     }
 
@@ -171,7 +171,7 @@ impl View {
         if !self.is_byzantine(sender) || self.is_byzantine(recipient) {
             return;
         }
-        let display = view_model::message_display(&message.content);
+        let display = view_model::message_display(&message.content, &self.names);
         let label = view_model::message_label(self, message, &display);
         let (Some(tag), Some(term)) = (display.vote_tag.or(label.batch_tag), display.term) else { return };
         let mut known_faces = self.byzantine_messages.positions.iter().flat_map(|position| &position.faces);

@@ -423,6 +423,7 @@ impl NodeView {
         self.hard.clone_from(&self.durable_hard);
         self.update_durable_index();
 
+        self.role_at_crash = self.last_role();
         self.status = NodeStatus::default();
         self.state = None;
         self.liveness = Liveness::Crashed;
@@ -430,6 +431,7 @@ impl NodeView {
 
     fn resynchronize(&mut self, state: &NodeState) {
         if !state.up {
+            self.role_at_crash = self.last_role();
             self.commit_at_crash =
                 last_committed_on_disk(&state.log, self.known_commit(), &|index| self.term_at(index));
         }

@@ -194,7 +194,7 @@ impl WindowFold {
             return;
         }
         self.in_flight.insert(key, self.lanes.flights.len());
-        let display = view_model::message_display(&message.content);
+        let display = view_model::message_display(&message.content, &self.view.names);
         self.lanes.flights.push(Flight {
             key,
             from: message.from,
@@ -227,7 +227,7 @@ impl WindowFold {
         }
         let from = Endpoint::Node(from);
         let to = Endpoint::Node(waiting.to);
-        let display = view_model::peer_message_display(&waiting.message);
+        let display = view_model::peer_message_display(&waiting.message, &self.view.names);
         self.lanes.flights.push(Flight { key: (message, 0), from, to, departed, end, display });
     }
 

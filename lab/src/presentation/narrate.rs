@@ -3,7 +3,7 @@
 //! Most records have no line, because the animation already shows events such as message deliveries. A line is either a
 //! headline, which the list emphasizes, or a detail. `explanation` has the full texts, and `narration` the captions.
 
-use quorumscope_core::record::Record;
+use quorumscope_core::record::{Names, Record};
 use quorumscope_core::types::RecordId;
 
 use super::record::describe;
@@ -33,9 +33,10 @@ pub fn event_line<'a>(
     record: &Record,
     protocol: ProtocolName,
     lookup: impl Fn(RecordId) -> Option<&'a Record>,
+    names: &Names,
 ) -> Option<EventLine> {
     // Most records have no line, so check that before formatting any text.
-    let describe_record = |wants_text| describe(record, protocol.presentation(), &lookup, wants_text);
+    let describe_record = |wants_text| describe(record, protocol.presentation(), &lookup, wants_text, names);
     describe_record(false).line?;
     describe_record(true).to_line()
 }
@@ -43,7 +44,7 @@ pub fn event_line<'a>(
 /// The kind of the headline of `record`, if its line is one. This formats no text.
 pub(super) fn headline_kind(record: &Record, protocol: ProtocolName) -> Option<&'static str> {
     let wants_text = false;
-    let description = describe(record, protocol.presentation(), &|_| None, wants_text);
+    let description = describe(record, protocol.presentation(), &|_| None, wants_text, Names::NONE);
     let is_headline = matches!(description.line, Some((Importance::Headline, _)));
     if is_headline { Some(description.headline_kind) } else { None }
 }
@@ -65,7 +66,7 @@ mod tests {
             body,
             evaluations: Vec::new(),
         };
-        event_line(&record, ProtocolName::Raft, |_| None).map(|line| (line.text, line.importance))
+        event_line(&record, ProtocolName::Raft, |_| None, Names::NONE).map(|line| (line.text, line.importance))
     }
 
     #[test]
@@ -125,7 +126,7 @@ mod tests {
                 body,
                 evaluations: Vec::new(),
             };
-            assert_eq!(event_line(&restated, ProtocolName::Raft, |_| None), None);
+            assert_eq!(event_line(&restated, ProtocolName::Raft, |_| None, Names::NONE), None);
             let mut timeline = crate::presentation::timeline::Timeline::new();
             timeline.push(vec![restated]);
             assert_eq!(timeline.marks(), []);

@@ -13,7 +13,7 @@ use crate::protocols::{ProtocolName, pbft, raft};
 use crate::scenario::ScenarioError;
 use crate::scenario::file::read_document;
 use crate::scenario::file::value::{Result, Value};
-use crate::text::{substitute, text};
+use crate::text::substitute;
 use crate::view::{NodeView, View};
 
 /// Lists a node's variables under the paper's names, with their values.
@@ -166,7 +166,7 @@ impl PaperRule {
         if let Some(count) = joint_count
             && !self.joint_template.is_empty()
         {
-            return text!(&self.fill(&self.joint_template, evaluation, view), count);
+            return self.fill(&self.joint_template, evaluation, view, &[("count", count)]);
         }
         let template = if is_manual_timeout && !self.manual_timeout_template.is_empty() {
             &self.manual_timeout_template
@@ -175,13 +175,21 @@ impl PaperRule {
         } else {
             &self.passed_template
         };
-        self.fill(template, evaluation, view)
+        self.fill(template, evaluation, view, &[])
     }
 
     /// Fills the placeholders of `template` that name operands.
-    pub(super) fn fill(&self, template: &str, evaluation: &Evaluation, view: &View) -> String {
+    pub(super) fn fill(
+        &self,
+        template: &str,
+        evaluation: &Evaluation,
+        view: &View,
+        others: &[(&str, String)],
+    ) -> String {
         substitute(template, &|name| {
-            let operands = self.operand(name, evaluation)?;
+            let Some(operands) = self.operand(name, evaluation) else {
+                return others.iter().find(|(key, _)| *key == name).map(|(_, value)| value.clone());
+            };
             let values: Vec<String> = operands.iter().map(|operand| format_operand(*operand, view)).collect();
             Some(if values.is_empty() { "none".into() } else { values.join(", ") })
         })
@@ -204,7 +212,7 @@ pub(crate) fn format_operand(operand: Operand, view: &View) -> String {
     {
         return format!("{operand} ({requests})");
     }
-    operand.to_string()
+    if let Operand::Node(node) = operand { view.names.node(node) } else { operand.to_string() }
 }
 
 fn required_text(table: Value<'_>, key: &str) -> Result<String> {

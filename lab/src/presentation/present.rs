@@ -5,7 +5,7 @@
 
 use quorumscope_core::entry::Entry;
 use quorumscope_core::membership::Membership;
-use quorumscope_core::record::{AnyMessage, Record, Role};
+use quorumscope_core::record::{AnyMessage, Names, Record, Role};
 use quorumscope_core::rules::Rule;
 use quorumscope_core::types::{LogIndex, NodeId, Term};
 
@@ -45,7 +45,7 @@ pub struct Presentation {
     /// The label for a node that won an election but has no followers; `None` for an effective leader.
     pub(crate) ineffective_leader_label: fn(&NodeView) -> Option<&'static str>,
     /// The state shown next to a node, in a fixed number of lines.
-    pub(crate) node_notes: fn(&NodeView) -> Vec<String>,
+    pub(crate) node_notes: fn(&NodeView, &Names) -> Vec<String>,
     /// A candidate's action: completes "n1 …".
     pub(crate) campaign_phrase: &'static str,
     /// The contents of its hard state: completes "n1 began to write …".
@@ -79,7 +79,7 @@ pub struct Presentation {
     pub(crate) rejects_log: fn(&NodeView, &NodeView) -> bool,
     /// The proposals that a node has accepted, if proposals for one position can conflict.
     pub(crate) vote_tags: fn(&NodeView) -> Vec<VoteTag>,
-    pub(crate) threat: fn(&NodeView) -> Option<ThreatDisplay>,
+    pub(crate) threat: fn(&NodeView, &Names) -> Option<ThreatDisplay>,
     /// The text of a message in the cluster picture. `None` falls back to the message's display name.
     pub(crate) message_label: fn(&AnyMessage, MessageContext<'_>) -> Option<MessageLabel>,
     /// The values that a node has accepted but keeps outside its log until they commit.
@@ -119,7 +119,7 @@ impl Presentation {
         role_label: Role::name,
         old_leader_label: "old leader",
         ineffective_leader_label: |_| None,
-        node_notes: |_| Vec::new(),
+        node_notes: |_, _| Vec::new(),
         campaign_phrase: "asked for votes",
         hard_state_phrase: "its persistent state",
         persistence: (Rationale("", ""), &[]),
@@ -137,7 +137,7 @@ impl Presentation {
         members_at: View::members_in_log,
         rejects_log: |_, _| false,
         vote_tags: |_| Vec::new(),
-        threat: |_| None,
+        threat: |_, _| None,
         message_label: |_, _| None,
         accepted_entries: |_| Vec::new(),
         node_sets: |_| Vec::new(),
@@ -167,7 +167,7 @@ impl View {
     /// The lines of state to show next to a node.
     #[must_use]
     pub fn notes(&self, node: &NodeView) -> Vec<String> {
-        (self.presentation().node_notes)(node)
+        (self.presentation().node_notes)(node, &self.names)
     }
 }
 
@@ -185,9 +185,9 @@ macro_rules! dispatch {
 
         /// The display data of a message between nodes.
         #[must_use]
-        pub fn peer_message_display(message: &AnyMessage) -> MessageDisplay {
+        pub fn peer_message_display(message: &AnyMessage, names: &Names) -> MessageDisplay {
             match message {
-                $(AnyMessage::$variant(message) => protocols::$module::messages::display(message),)+
+                $(AnyMessage::$variant(message) => protocols::$module::messages::display(message, names),)+
             }
         }
     };
@@ -227,8 +227,11 @@ mod tests {
             let lookup =
                 |id| records.binary_search_by_key(&id, |record| record.id).ok().map(|position| &records[position]);
 
-            let sentences = records.iter().map(|record| explanation::explain(record, protocol, lookup).sentence);
-            let lines = records.iter().filter_map(|record| Some(narrate::event_line(record, protocol, lookup)?.text));
+            let sentences =
+                records.iter().map(|record| explanation::explain(record, protocol, lookup, Names::NONE).sentence);
+            let lines = records
+                .iter()
+                .filter_map(|record| Some(narrate::event_line(record, protocol, lookup, Names::NONE)?.text));
             let explain_index =
                 |index: &LogIndex| committed::explain_commit(records.iter().rev(), &view, NodeId(1), *index);
             let commits = view.decided.keys().filter_map(explain_index).map(|explanation| explanation.sentence);

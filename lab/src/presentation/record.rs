@@ -6,7 +6,7 @@ use quorumscope_core::internal::small_sort;
 use quorumscope_core::machine::kv::Operation;
 use quorumscope_core::protocols::raft;
 use quorumscope_core::record::{
-    AnyHard, AnyMessage, Body, ClientOperation, DropReason, EarlyAckOutcome, Endpoint, OperationResult, Record,
+    AnyHard, AnyMessage, Body, ClientOperation, DropReason, EarlyAckOutcome, Endpoint, Names, OperationResult, Record,
     StatusChange, Verdict,
 };
 use quorumscope_core::storage::Write;
@@ -18,7 +18,7 @@ use super::describe::{self, Description, Rationale, bind};
 use super::explanation::{Lookup, MAX_CHAIN_LINKS};
 use super::present::Presentation;
 use super::view_model;
-use crate::text::{TemplateValue, format_entry_of_term, format_entry_range, format_nodes, printable, text};
+use crate::text::{TemplateValue, format_entry_of_term, format_entry_range, format_nodes, named_text, printable, text};
 
 pub(crate) const STORE_LOST: &str =
     "A node that lost its store cannot know its earlier votes and promises, so it makes no new ones.";
@@ -45,8 +45,9 @@ pub(super) fn describe(
     protocol: &Presentation,
     lookup: Lookup<'_, '_>,
     wants_text: bool,
+    names: &Names,
 ) -> Description {
-    let mut description = Description::new(record.node.unwrap_or_default(), wants_text);
+    let mut description = Description::new(record.node.unwrap_or_default(), wants_text, names);
     let out = &mut description;
     let sections = &protocol.sections;
     let (persistence, persistence_rules) = protocol.persistence;
@@ -109,7 +110,7 @@ pub(super) fn describe(
                 .set_section(persistence.section())
         }
         Body::ResponseSent { client, number, outcome } => {
-            bind!(out, client, number = number.0, outcome = view_model::outcome_phrase(outcome))
+            bind!(out, client, number = number.0, outcome = view_model::outcome_phrase(outcome, names))
                 .set_sentence("{node} responded to request {number} of {client}: {outcome}.")
         }
         Body::Status(StatusChange { status, .. }) => {
@@ -227,13 +228,13 @@ pub(super) fn describe(
         }
         Body::Paused if is_restatement(record) => out.set_sentence("{node} is still paused."),
         Body::LinksCut { cut } if is_restatement(record) => {
-            bind!(out, links = describe_cut_links(cut, &initial_nodes(record, lookup)))
+            bind!(out, links = describe_cut_links(cut, &initial_nodes(record, lookup), names))
                 .set_sentence("{links}, at an earlier time.")
         }
         Body::ClockChanged { .. } if is_restatement(record) => out.set_sentence("{node} reported its clock."),
         Body::Paused => out.set_sentence("{node} was paused.").set_headline("{node} paused"),
         Body::Resumed => out.set_sentence("{node} resumed.").set_headline("{node} resumed"),
-        Body::LinksCut { cut } => bind!(out, links = describe_cut_links(cut, &initial_nodes(record, lookup)))
+        Body::LinksCut { cut } => bind!(out, links = describe_cut_links(cut, &initial_nodes(record, lookup), names))
             .set_sentence("{links}.")
             .set_headline("{links}")
             .set_rationale(Rationale(UNRELIABLE_NETWORK, sections.network)),
@@ -248,7 +249,7 @@ pub(super) fn describe(
             .set_sentence("{node} is now Byzantine: {attacks}.")
             .set_headline("{node} is now Byzantine: {attacks}"),
         Body::BecameByzantine { attacks, against } => {
-            let against: Vec<String> = against.iter().map(TemplateValue::text).collect();
+            let against: Vec<String> = against.iter().map(|target| target.format(names)).collect();
             bind!(out, attacks = attacks.join(", "), against = against.join(", "))
                 .set_sentence("{node} is now Byzantine: {attacks}. It targets {against}.")
                 .set_headline("{node} is now Byzantine: {attacks}")
@@ -320,13 +321,14 @@ fn bind_message_names(id: RecordId, lookup: Lookup<'_, '_>, out: &mut Descriptio
     }
     match lookup(id).map(|record| (record.node, &record.body)) {
         Some((from, Body::Sent { to, message, .. })) => {
-            bind!(out, message = view_model::peer_message_display(message).name, from, to)
+            let message = view_model::peer_message_display(message, &out.names).name;
+            bind!(out, message, from, to)
         }
         Some((_, Body::RequestSent { client, to, operation, .. })) => {
             bind!(out, message = text!("“{operation}”", operation), from = client, to)
         }
         Some((from, Body::ResponseSent { client, outcome, .. })) => {
-            let message = text!("“{outcome}”", outcome = view_model::outcome_phrase(outcome));
+            let message = text!("“{outcome}”", outcome = view_model::outcome_phrase(outcome, &out.names));
             bind!(out, message, from, to = client)
         }
         _ => {
@@ -344,7 +346,7 @@ fn describe_sent<'a>(
     out: &'a mut Description,
 ) -> &'a mut Description {
     let from = out.node;
-    let display = view_model::peer_message_display(message);
+    let display = view_model::peer_message_display(message, &out.names);
     bind!(out, from, to, name = display.name);
     for (name, value) in &display.fields {
         out.bind_values(&[(name, value)]).show_value(name, value);
@@ -439,7 +441,7 @@ fn initial_nodes(record: &Record, lookup: Lookup<'_, '_>) -> Vec<NodeId> {
 }
 
 /// Describes the cut links: a partition by its sides, any other cut link by link.
-fn describe_cut_links(cut: &[(Endpoint, Endpoint)], nodes: &[NodeId]) -> String {
+fn describe_cut_links(cut: &[(Endpoint, Endpoint)], nodes: &[NodeId], names: &Names) -> String {
     /// The maximum number of links to list.
     const MAX_LISTED: usize = 6;
     if cut.is_empty() {
@@ -447,11 +449,12 @@ fn describe_cut_links(cut: &[(Endpoint, Endpoint)], nodes: &[NodeId]) -> String 
     }
     if let Some(sides) = partition_sides(cut) {
         let covers_all_nodes = sides.iter().map(Vec::len).sum::<usize>() == nodes.len();
-        let sides = sides.iter().map(|side| format_nodes(side)).collect::<Vec<_>>().join(" / ");
+        let sides = sides.iter().map(|side| format_nodes(side, names)).collect::<Vec<_>>().join(" / ");
         return text!(if covers_all_nodes { "Network partition: {sides}" } else { "Cut both ways: {sides}" }, sides);
     }
 
-    let mut listed: Vec<String> = cut.iter().take(MAX_LISTED).map(|(from, to)| format!("{from}→{to}")).collect();
+    let mut listed: Vec<String> =
+        cut.iter().take(MAX_LISTED).map(|(from, to)| named_text!(names, "{from}→{to}", from, to)).collect();
     if cut.len() > MAX_LISTED {
         listed.push(format!("+{}", cut.len() - MAX_LISTED));
     }
@@ -550,13 +553,13 @@ mod tests {
             left.iter().flat_map(|a| right.iter().flat_map(|b| [link(*a, *b), link(*b, *a)])).collect()
         };
         let partition = links_between(&[4, 5], &[1, 2, 3]);
-        assert_eq!(describe_cut_links(&partition, &nodes), "Network partition: n4, n5 / n1, n2, n3");
-        assert_eq!(describe_cut_links(&links_between(&[1], &[2]), &nodes), "Cut both ways: n1 / n2");
-        assert_eq!(describe_cut_links(&[link(1, 2)], &nodes), "Link cut: n1→n2");
+        assert_eq!(describe_cut_links(&partition, &nodes, Names::NONE), "Network partition: n4, n5 / n1, n2, n3");
+        assert_eq!(describe_cut_links(&links_between(&[1], &[2]), &nodes, Names::NONE), "Cut both ways: n1 / n2");
+        assert_eq!(describe_cut_links(&[link(1, 2)], &nodes, Names::NONE), "Link cut: n1→n2");
         assert_eq!(
-            describe_cut_links(&partition[1..], &nodes),
+            describe_cut_links(&partition[1..], &nodes, Names::NONE),
             "11 links cut: n1→n4, n4→n2, n2→n4, n4→n3, n3→n4, n5→n1, +5"
         );
-        assert_eq!(describe_cut_links(&[], &nodes), "Network healed");
+        assert_eq!(describe_cut_links(&[], &nodes, Names::NONE), "Network healed");
     }
 }

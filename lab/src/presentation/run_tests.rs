@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use quorumscope_core::protocols::raft::Switches;
-use quorumscope_core::record::{Command, Record};
+use quorumscope_core::record::{Command, Names, Record};
 use quorumscope_core::types::{ClientId, LogIndex, NodeId, RecordId, Time, TimeDelta};
 
 use super::{explanation, narrate};
@@ -72,11 +72,12 @@ fn trace_round_trips_with_complete_causal_chains() {
     let by_id: BTreeMap<RecordId, &Record> = records.iter().map(|record| (record.id, record)).collect();
     let lookup = |id| by_id.get(&id).copied();
     for record in &records {
-        let chain = explanation::causal_chain(record.id, ProtocolName::Raft, lookup).expect("the record is there");
+        let chain =
+            explanation::causal_chain(record.id, ProtocolName::Raft, lookup, Names::NONE).expect("the record is there");
         assert!(!matches!(chain.origin, explanation::ChainEnd::Missing(_)), "{record:?}");
         let explanation = &chain.links[0].explanation;
         assert!(!explanation.sentence.is_empty() && !explanation.sentence.contains(['{', '}', '?']), "{record:?}");
-        if let Some(line) = narrate::event_line(record, ProtocolName::Raft, lookup) {
+        if let Some(line) = narrate::event_line(record, ProtocolName::Raft, lookup, Names::NONE) {
             assert!(!line.text.is_empty() && !line.text.contains(['{', '}']), "{record:?}");
         }
     }

@@ -4,7 +4,7 @@
 //! in the paper (`heartbeat`, `requestvote`), and events by their event-list line (`crashed`, `x = 1`). The search
 //! covers only sent messages and records that have a line.
 
-use quorumscope_core::record::{Body, Endpoint, Record};
+use quorumscope_core::record::{Body, Endpoint, Names, Record};
 use quorumscope_core::types::{ClientId, NodeId, RecordId};
 
 use super::{narrate, view_model};
@@ -39,6 +39,7 @@ impl Query {
         record: &'a Record,
         protocol: ProtocolName,
         lookup: impl Fn(RecordId) -> Option<&'a Record>,
+        names: &Names,
     ) -> bool {
         let endpoints = record_endpoints(record);
         if !self.endpoints.iter().all(|endpoint| endpoints.contains(&Some(*endpoint))) {
@@ -46,10 +47,11 @@ impl Query {
         }
         let text = match &record.body {
             Body::Sent { message, .. } => {
-                let display = view_model::peer_message_display(message);
-                Some(format!("{} {}", display.kind.label(), display.name))
+                let display = view_model::peer_message_display(message, names);
+                let ends: Vec<&str> = endpoints.iter().filter_map(|endpoint| names.given((*endpoint)?)).collect();
+                Some(format!("{} {} {}", display.kind.label(), display.name, ends.join(" ")))
             }
-            _ => narrate::event_line(record, protocol, lookup).map(|line| line.text),
+            _ => narrate::event_line(record, protocol, lookup, names).map(|line| line.text),
         };
         let Some(text) = text else { return false };
         let text = text.to_lowercase();
@@ -95,7 +97,10 @@ mod tests {
         let lookup = |id| records.iter().find(|record| record.id == id);
         let search = |query: &str| {
             let query = Query::parse(query).expect("the query is not blank");
-            records.iter().filter(|record| query.matches(record, ProtocolName::Raft, lookup)).collect::<Vec<_>>()
+            records
+                .iter()
+                .filter(|record| query.matches(record, ProtocolName::Raft, lookup, Names::NONE))
+                .collect::<Vec<_>>()
         };
 
         assert_eq!(search("n3 CRASHED").len(), 1);

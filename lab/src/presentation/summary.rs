@@ -2,14 +2,15 @@
 //!
 //! A [`Summary`] ranks the narrator's episodes, the responses to clients, and the headlines of the remaining records.
 //! [`select`] keeps the best. Each repetition of a kind of event ranks lower than the previous one, so that a hundred
-//! requests do not hide one crash.
+//! requests do not hide one crash. The successful operations of a workload rank below every
+//! election and resignation.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use quorumscope_core::event::Event;
 use quorumscope_core::record::{
-    Body, ClientOperation, ConditionKind, OperationResult, Record, Role, StatusChange, Verdict,
+    Body, ClientOperation, ConditionKind, Names, OperationResult, Record, Role, StatusChange, Verdict,
 };
 use quorumscope_core::replica::evidence;
 use quorumscope_core::types::{ClientId, NodeId, RequestNumber, Term, Time};
@@ -25,7 +26,7 @@ use crate::adversary::Attack;
 use crate::protocols::ProtocolName;
 use crate::scenario::{Scenario, StepCommand};
 use crate::sim::RecordingLevel;
-use crate::text::text;
+use crate::text::named_text;
 use crate::view::View;
 
 /// The rank of the events that make up the outcome of a run.
@@ -118,6 +119,12 @@ pub struct Summary {
     has_named_leader: bool,
     /// The number of responses since the last turning point.
     response_count: usize,
+    /// The clients whose operations are generated.
+    workload_clients: Vec<ClientId>,
+    /// The positions in `events` of those clients' successful operations.
+    routine_responses: Vec<usize>,
+    /// The highest rank of an election or a resignation.
+    last_election_rank: usize,
 }
 
 impl Summary {
@@ -127,9 +134,11 @@ impl Summary {
         let has_rules_off = !scenario.rules_off.is_empty();
         let has_byzantine =
             scenario.steps.iter().any(|step| matches!(step.command, Some(StepCommand::Byzantine { .. })));
+        let workload_clients = scenario.clients.iter().filter(|client| client.workload.is_some());
         Self {
             conditions: Conditions { has_rules_off, ..Conditions::default() },
             reads_all_records: has_rules_off || has_byzantine,
+            workload_clients: workload_clients.map(|client| client.id).collect(),
             ..Self::default()
         }
     }
@@ -152,7 +161,7 @@ impl Summary {
             && let Some(node) = record.node
             && !attacks.is_empty()
         {
-            self.add_headline(record, EventKind::Attack, describe_attacks(node, attacks), protocol);
+            self.add_headline(record, EventKind::Attack, describe_attacks(node, attacks, &self.view.names), protocol);
         } else if let Body::Began(_) = &record.body {
             self.began_record = Some(record.clone());
         } else if let Body::RequestSent { client, number, operation, .. } = &record.body {
@@ -166,12 +175,17 @@ impl Summary {
         } else if let Body::RequestCompleted { client, number, verdict, result } = &record.body
             && let Some((_, operation)) = self.pending_requests.remove(&(*client, *number))
         {
-            self.add_response(record.at, describe_response(*client, &operation, *verdict, result));
+            self.add_response(
+                record.at,
+                *client,
+                *verdict,
+                describe_response(*client, &operation, *verdict, result, &self.view.names),
+            );
         } else if let Some(headline_kind) = narrate::headline_kind(record, protocol)
             && !is_omitted(record)
         {
             let lookup = |id| self.began_record.as_ref().filter(|began_record| began_record.id == id);
-            if let Some(line) = narrate::event_line(record, protocol, lookup) {
+            if let Some(line) = narrate::event_line(record, protocol, lookup, &self.view.names) {
                 self.add_headline(record, event_kind(record, headline_kind), line.text, protocol);
             }
         }
@@ -183,8 +197,17 @@ impl Summary {
         self.finish_lines();
         for (index, ((client, _), (at, operation))) in self.pending_requests.into_iter().enumerate() {
             let rank = RESPONSE_RANK + index;
-            let text = text!("{client} sent “{operation}”, which has no result by the end", client, operation);
+            let text = named_text!(
+                &self.view.names,
+                "{client} sent “{operation}”, which has no result by the end",
+                client,
+                operation
+            );
             self.events.push(SummaryEvent { at, text, rank });
+        }
+        let demotion = (self.last_election_rank + 1).saturating_sub(RESPONSE_RANK);
+        for position in self.routine_responses {
+            self.events[position].rank += demotion;
         }
         // However many leaders came before, the last one is part of the outcome.
         if let Some(event) = self.last_leader.and_then(|position| self.events.get_mut(position)) {
@@ -258,7 +281,10 @@ impl Summary {
         self.add_event(at, EventKind::Leader, text, MAJOR_RANK);
     }
 
-    fn add_response(&mut self, at: Time, text: String) {
+    fn add_response(&mut self, at: Time, client: ClientId, verdict: Verdict, text: String) {
+        if verdict == Verdict::Ok && self.workload_clients.contains(&client) {
+            self.routine_responses.push(self.events.len());
+        }
         self.events.push(SummaryEvent { at, text, rank: RESPONSE_RANK + self.response_count });
         self.response_count += 1;
     }
@@ -274,6 +300,7 @@ impl Summary {
         }
         self.has_named_leader = true;
 
+        let node = self.view.names.node(node);
         let term_noun = presentation.term_noun;
         let text = if presentation.rotates_leaders {
             format!("{node} leads {term_noun} {} (leaders rotate)", term.within_instance().0)
@@ -293,7 +320,7 @@ impl Summary {
         // Every replica reports the same view change, switch or conviction. The first report stands for all.
         if protocol.is_bft() && matches!(record.body, Body::Event(_)) {
             let anonymous = Record { node: None, ..record.clone() };
-            if let Some(line) = narrate::event_line(&anonymous, protocol, |_| None)
+            if let Some(line) = narrate::event_line(&anonymous, protocol, |_| None, &self.view.names)
                 && !self.reported_headlines.insert(line.text)
             {
                 return;
@@ -328,14 +355,17 @@ impl Summary {
         let penalty = if is_new_leader { *repetitions / LEADERS_PER_RANK } else { *repetitions };
         self.events.push(SummaryEvent { at, text, rank: first_rank + penalty });
         *repetitions += 1;
+        if matches!(kind, EventKind::Leader | EventKind::Episode(Topic::LeaderChange)) {
+            self.last_election_rank = self.last_election_rank.max(first_rank + penalty);
+        }
     }
 }
 
 /// Says what a Byzantine node does. Unlike its line in `narrate`, this explains the attacks instead of naming them.
-fn describe_attacks(node: NodeId, attacks: &[String]) -> String {
+fn describe_attacks(node: NodeId, attacks: &[String], names: &Names) -> String {
     let clauses: Vec<&str> =
         attacks.iter().filter_map(|name| Attack::from_command(name)).map(attack_description).collect();
-    format!("{node} is now Byzantine: {}", clauses.join("; "))
+    format!("{node} is now Byzantine: {}", clauses.join("; "), node = names.node(node))
 }
 
 /// Describes the outcome of a request. Unlike its line in `narrate`, this names the operation instead of its number.
@@ -344,6 +374,7 @@ fn describe_response(
     operation: &ClientOperation,
     verdict: Verdict,
     result: &OperationResult,
+    names: &Names,
 ) -> String {
     let outcome = match verdict {
         Verdict::Ok => "",
@@ -352,7 +383,7 @@ fn describe_response(
         Verdict::Early => "is stored on one node",
     };
     let result = describe_result(verdict, result, Some(operation));
-    text!("{client}: “{operation}” {outcome}{result}", client, operation, outcome, result)
+    named_text!(names, "{client}: “{operation}” {outcome}{result}", client, operation, outcome, result)
 }
 
 fn event_kind(record: &Record, headline_kind: &'static str) -> EventKind {
@@ -410,8 +441,7 @@ mod tests {
     /// The number of lines that `quorumscope run` has for events if it also lists violations and a warning.
     const LINES: usize = 7;
 
-    /// The selected lines of the summary of a scenario.
-    fn summarize(toml: &str) -> String {
+    fn all_events(toml: &str) -> Vec<SummaryEvent> {
         let scenario = Scenario::from_toml(toml).expect("it is a scenario");
         let mut summary = Summary::new(&scenario);
         let mut run = Run::new(&scenario).expect("it can run");
@@ -420,8 +450,30 @@ mod tests {
         for record in run.take_records() {
             summary.push(&record, scenario.protocol);
         }
-        let events = summary.finish();
-        select(&events, LINES).iter().map(|event| event.text.clone() + "\n").collect()
+        summary.finish()
+    }
+
+    /// The selected lines of the summary of a scenario.
+    fn summarize(toml: &str) -> String {
+        select(&all_events(toml), LINES).iter().map(|event| event.text.clone() + "\n").collect()
+    }
+
+    #[test]
+    fn elections_outrank_routine_operations() {
+        for (protocol, nodes) in [("raft", 3), ("paxos", 3), ("pbft", 4), ("hybrid", 4)] {
+            let events = all_events(&format!(
+                "protocol = '{protocol}'\nnodes = {nodes}\nuntil = '8s'\n[[client]]\noperations = 20\n\
+                 [[step]]\nat = '1500ms'\nbind = {{ old = 'leader' }}\npause = 'old'\n\
+                 [[step]]\nat = '5s'\nresume = 'old'"
+            ));
+            let (operations, others): (Vec<_>, Vec<_>) =
+                events.iter().partition(|event| event.text.starts_with("c1: "));
+            let is_election =
+                |event: &&&SummaryEvent| ["term ", "ballot ", "view "].iter().any(|noun| event.text.contains(noun));
+            let elections: Vec<usize> = others.iter().filter(is_election).map(|event| event.rank).collect();
+            let best_operation = operations.iter().map(|event| event.rank).min().expect("operations complete");
+            assert!(elections.len() > 2 && elections.iter().all(|rank| *rank < best_operation), "{events:#?}");
+        }
     }
 
     #[test]

@@ -10,7 +10,7 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use quorumscope_core::event::Event;
-use quorumscope_core::record::{Body, Detail, Record, Role};
+use quorumscope_core::record::{Body, Detail, Names, Record, Role};
 use quorumscope_core::replica::epoch;
 use quorumscope_core::types::{NodeId, RecordId, Term, Time};
 
@@ -144,6 +144,12 @@ impl Timeline {
     #[must_use]
     pub fn end_view(&self) -> &View {
         &self.end_view
+    }
+
+    /// The names of the nodes and clients, as of the last record.
+    #[must_use]
+    pub fn names(&self) -> &Names {
+        &self.end_view.names
     }
 
     /// The number of retained records.

@@ -1,7 +1,7 @@
 //! Tests of the timeline.
 
 use quorumscope_core::protocols::raft::Switches;
-use quorumscope_core::record::{Body, Command};
+use quorumscope_core::record::{Body, Command, Names};
 use quorumscope_core::types::{ClientId, LogIndex, NodeId, Time, TimeDelta};
 
 use super::timeline::{MarkKind, Timeline};
@@ -140,7 +140,8 @@ fn hybrid_switch_mark_follows_its_record() {
     for mark in switches {
         let record = timeline.record(mark.position - 1).expect("a mark stands right after its record");
         assert_eq!((record.at, record.node), (mark.at, mark.node));
-        let line = super::narrate::event_line(record, timeline.protocol(), |_| None).expect("it has a line");
+        let line =
+            super::narrate::event_line(record, timeline.protocol(), |_| None, Names::NONE).expect("it has a line");
         assert!(line.text.contains("switched to PBFT"), "{}", line.text);
     }
 }
@@ -166,7 +167,7 @@ fn new_epoch_gets_exactly_one_mark() {
         let marks: Vec<_> = timeline.marks().iter().copied().filter(|mark| mark.kind == MarkKind::Epoch).collect();
         let [mark] = marks.as_slice() else { panic!("{marks:?}") };
         let record = timeline.record(mark.position - 1).expect("its record");
-        let line = super::narrate::event_line(record, timeline.protocol(), |_| None);
+        let line = super::narrate::event_line(record, timeline.protocol(), |_| None, Names::NONE);
         assert!(line.expect("it has a line").text.contains("begins epoch 1"));
         assert_eq!(timeline.view_at(mark.position - 1).epoch, 0);
         assert_eq!(timeline.view_at(mark.position).epoch, 1);

@@ -1,6 +1,6 @@
 //! Tests that a result is shown as unconfirmed until enough replies match.
 
-use quorumscope_core::record::{Body, Verdict};
+use quorumscope_core::record::{Body, Names, Verdict};
 use quorumscope_core::types::{ClientId, NodeId};
 
 use super::narrate;
@@ -54,7 +54,7 @@ fn result_needs_f_plus_one_matching_replies() {
                     match &record.body {
                         Body::ReplyReceived { needed, .. } => {
                             assert_eq!(*needed, 2, "of four replicas one may lie");
-                            let line = narrate::event_line(&record, run.scenario().protocol, |_| None);
+                            let line = narrate::event_line(&record, run.scenario().protocol, |_| None, Names::NONE);
                             if line.is_some_and(|line| line.text.contains("unconfirmed")) {
                                 unconfirmed_lines += 1;
                             }

@@ -42,7 +42,7 @@ pub fn voter_events(records: &[Record]) -> Vec<VoterEvent> {
         let previous_epoch = view.epoch;
         view.fold(record);
         if view.epoch > previous_epoch
-            && let Some(line) = narrate::event_line(record, view.protocol_name(), |_| None)
+            && let Some(line) = narrate::event_line(record, view.protocol_name(), |_| None, &view.names)
         {
             events.push(VoterEvent { at: record.at, too_many: false, text: line.text });
         }

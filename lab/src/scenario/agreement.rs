@@ -49,8 +49,9 @@ impl FactContext<'_> {
             let convicted =
                 small_sort::distinct(state.machine.convictions().iter().map(|conviction| conviction.culprit));
             if convicted != culprits {
-                let names = if convicted.is_empty() { "nobody".into() } else { text::format_nodes(&convicted) };
-                return Err(format!("{node} has convicted {names}").into());
+                let names =
+                    if convicted.is_empty() { "nobody".into() } else { text::format_nodes(&convicted, self.names()) };
+                return Err(format!("{node} has convicted {names}", node = self.names().node(node)).into());
             }
         }
         Ok(())
@@ -71,7 +72,7 @@ impl FactContext<'_> {
         for (node, state) in states.iter().skip(1) {
             let (Some(reference_log), Some(log)) = (reference.log, state.log) else {
                 let down_node = if reference.log.is_none() { first_node } else { node };
-                return Err(format!("{down_node} is down").into());
+                return Err(format!("{down_node} is down", down_node = self.names().node(*down_node)).into());
             };
 
             // Entries that a snapshot replaced were committed; the checkers compare those states.
@@ -83,9 +84,13 @@ impl FactContext<'_> {
             };
             let divergence = (first_index.0..=last_index.0).map(LogIndex).find(|index| !is_equal(*index));
             if let Some(index) = divergence {
-                let detail = format!("the logs of {first_node} and {node} diverge at index {index}");
-                let detail = with_lost_disk_note(detail, *first_node, reference);
-                return Err(with_lost_disk_note(detail, *node, state).into());
+                let detail = format!(
+                    "the logs of {first_node} and {node} diverge at index {index}",
+                    node = self.names().node(*node),
+                    first_node = self.names().node(*first_node)
+                );
+                let detail = with_lost_disk_note(detail, *first_node, reference, self.names());
+                return Err(with_lost_disk_note(detail, *node, state, self.names()).into());
             }
         }
         self.check_running(targets)
@@ -98,12 +103,20 @@ impl FactContext<'_> {
             let digest = state.machine.digest();
             let (first_node, first_applied, first_digest) = *reference.get_or_insert((node, applied, digest));
             if applied != first_applied {
-                return Err(
-                    format!("{first_node} has applied up to {first_applied}, but {node} up to {applied}").into()
-                );
+                return Err(format!(
+                    "{first_node} has applied up to {first_applied}, but {node} up to {applied}",
+                    node = self.names().node(node),
+                    first_node = self.names().node(first_node)
+                )
+                .into());
             }
             if digest != first_digest {
-                return Err(format!("the states of {first_node} and {node} differ at index {applied}").into());
+                return Err(format!(
+                    "the states of {first_node} and {node} differ at index {applied}",
+                    node = self.names().node(node),
+                    first_node = self.names().node(first_node)
+                )
+                .into());
             }
         }
         Ok(())

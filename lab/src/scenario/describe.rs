@@ -6,14 +6,15 @@
 use quorumscope_core::entry::DurabilityClass;
 use quorumscope_core::machine::any::AnyCommand;
 use quorumscope_core::protocol::ReadConsistency;
-use quorumscope_core::record::Endpoint;
+use quorumscope_core::record::{Endpoint, Names};
 use quorumscope_core::types::{Time, TimeDelta};
 use serde::{Deserialize, Serialize};
 
 use super::document::{
-    Comparison, Expect, Fact, Groups, Links, MemberChange, MessageTarget, Pattern, Scenario, Selector, Step,
-    StepCommand, Trigger, When,
+    Expect, Fact, Groups, Links, MemberChange, MessageTarget, Pattern, Scenario, Selector, Step, StepCommand, Trigger,
+    When,
 };
+use super::rename;
 use super::run::Run;
 use super::select::{self, Bindings};
 use super::sentence::{self, time_text};
@@ -116,6 +117,7 @@ fn summarize_steps(scenario: &Scenario, executed: &[ExecutedStep]) -> Vec<StepSu
 /// The meaning of the selectors at one step.
 struct StepDescriber<'a> {
     scenario: &'a Scenario,
+    names: Names,
     executed: &'a [ExecutedStep],
     /// The number of leading steps whose bindings apply.
     step_count: usize,
@@ -125,7 +127,7 @@ struct StepDescriber<'a> {
 
 impl<'a> StepDescriber<'a> {
     fn after_steps(scenario: &'a Scenario, executed: &'a [ExecutedStep], step_count: usize) -> Self {
-        Self { scenario, executed, step_count, current: None }
+        Self { scenario, names: scenario.names(), executed, step_count, current: None }
     }
 
     /// The last step that binds `name`, with its index and the selector that it binds.
@@ -154,12 +156,16 @@ impl<'a> StepDescriber<'a> {
     }
 
     fn name_of(&self, selector: &Selector) -> String {
-        let describe_selector = |selector: &Selector| sentence::list_targets(core::slice::from_ref(selector), "");
+        let describe_selector = |selector: &Selector| {
+            let mut selector = selector.clone();
+            rename::to_name(&mut selector, &self.names);
+            sentence::list_targets(&[selector], "")
+        };
         match (self.resolve(selector), selector) {
             (Some(endpoints), Selector::Leader | Selector::Primary) => {
-                format!("{} ({selector})", list_endpoints(&endpoints))
+                format!("{} ({selector})", list_endpoints(&endpoints, &self.names))
             }
-            (Some(endpoints), _) => list_endpoints(&endpoints),
+            (Some(endpoints), _) => list_endpoints(&endpoints, &self.names),
             (None, Selector::Bound(name)) => match self.binding_step(name) {
                 Some((_, step, bound)) if step.wait.is_none() && !matches!(bound, Selector::Bound(_)) => {
                     format!("{} (as of {})", describe_selector(bound), time_text(TimeDelta(step.at.0)))
@@ -176,7 +182,7 @@ impl<'a> StepDescriber<'a> {
 
     /// Replaces a bound name by its description, which `sentence` prints as it is.
     fn rename(&self, selector: &mut Selector) {
-        if matches!(selector, Selector::Bound(_)) {
+        if matches!(selector, Selector::Bound(_) | Selector::Node(_) | Selector::Client(_)) {
             *selector = Selector::Bound(self.name_of(selector));
         }
     }
@@ -189,28 +195,7 @@ impl<'a> StepDescriber<'a> {
 
     fn rename_in_facts(&self, facts: &[Fact]) -> Vec<Fact> {
         let mut facts = facts.to_vec();
-        for fact in &mut facts {
-            match fact {
-                Fact::Leader(node) | Fact::NotLeader(node) => self.rename(node),
-                Fact::Role { node: nodes, .. }
-                | Fact::Term(Comparison { node: nodes, .. })
-                | Fact::Snapshot(Comparison { node: nodes, .. })
-                | Fact::State { on: nodes, .. }
-                | Fact::Agree(nodes)
-                | Fact::Convicted(nodes) => self.rename_all(nodes),
-                Fact::Vote { node, is } => {
-                    self.rename_all(node);
-                    self.rename_all(is.as_mut_slice());
-                }
-                Fact::Members { at, voters, learners, observers, .. } => {
-                    for nodes in [at, voters, learners, observers] {
-                        self.rename_all(nodes);
-                    }
-                }
-                // The other facts name no nodes.
-                _ => {}
-            }
-        }
+        rename::in_facts(&mut facts, &|selector| self.rename(selector));
         facts
     }
 
@@ -268,7 +253,11 @@ impl<'a> StepDescriber<'a> {
                 self.describe_request(query, to.as_ref(), Some(*consistency), None)
             }
             StepCommand::Ask { client, to, operation, class, consistency } => {
-                format!("from {client}, {}", self.describe_request(operation, to.as_ref(), *consistency, *class))
+                format!(
+                    "from {client}, {}",
+                    self.describe_request(operation, to.as_ref(), *consistency, *class),
+                    client = self.names.given_or_id(Endpoint::Client(*client))
+                )
             }
             StepCommand::Crash(nodes) => with_nodes("crash", nodes),
             StepCommand::Restart(nodes) => with_nodes("restart", nodes),
@@ -360,7 +349,7 @@ impl<'a> StepDescriber<'a> {
                 let nodes = self.scenario.nodes.iter().map(|node| Endpoint::Node(*node));
                 let unlisted_nodes: Vec<Endpoint> = nodes.filter(|node| !listed_nodes.contains(node)).collect();
                 if !unlisted_nodes.is_empty() {
-                    sides.push(list_endpoints(&unlisted_nodes));
+                    sides.push(list_endpoints(&unlisted_nodes, &self.names));
                 }
             }
             None if lists_rest => {}
@@ -391,8 +380,8 @@ impl<'a> StepDescriber<'a> {
     }
 }
 
-fn list_endpoints(endpoints: &[Endpoint]) -> String {
-    endpoints.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
+fn list_endpoints(endpoints: &[Endpoint], names: &Names) -> String {
+    endpoints.iter().map(|endpoint| names.given_or_id(*endpoint)).collect::<Vec<_>>().join(", ")
 }
 
 fn format_percent(ppm: u32) -> String {

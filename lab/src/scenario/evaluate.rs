@@ -53,13 +53,16 @@ impl Evaluator {
     pub(super) fn new(scenario: &Scenario) -> Self {
         let pending =
             |text, sentence| ExpectationResult { text, sentence, held: None, detail: String::new(), settled: None };
-        let expectations = &scenario.expect;
+        let names = scenario.names();
+        let expectations: Vec<Expect> = scenario.expect.iter().map(|expect| expect.with_names(&names)).collect();
         let top_level_results =
             expectations.iter().map(|expect| pending(expect.text(), sentence::expectation_sentence(expect)));
-        let steps = scenario.steps.iter().filter_map(|step| Some((step, expected_facts(step)?)));
+        let steps = scenario.steps.iter().filter(|step| expected_facts(step).is_some());
+        let steps: Vec<Step> = steps.map(|step| step.with_names(&names)).collect();
+        let steps = steps.iter().filter_map(|step| Some((step, expected_facts(step)?)));
         let step_results =
             steps.map(|(step, facts)| pending(step.text(), sentence::step_expectation_sentence(step, facts)));
-        let watched_count = expectations.iter().filter(|expect| is_watched(expect)).count();
+        let watched_count = scenario.expect.iter().filter(|expect| is_watched(expect)).count();
         Self {
             results: top_level_results.chain(step_results).collect(),
             is_exercised: vec![false; expectations.len()],

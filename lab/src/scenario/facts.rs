@@ -7,7 +7,7 @@ use quorumscope_core::entry::EntryRef;
 use quorumscope_core::machine::RawStateMachine as _;
 use quorumscope_core::machine::any::AnyCommand;
 use quorumscope_core::machine::session::Payload;
-use quorumscope_core::record::{EarlyAckOutcome, OperationResult, Role, Verdict};
+use quorumscope_core::record::{EarlyAckOutcome, Names, OperationResult, Role, Verdict};
 use quorumscope_core::types::{LogIndex, NodeId, Term, Time};
 
 use super::document::{Bound, CommitTarget, Comparison, ExpectedResponse, Fact, Scenario, Selector, StepCommand};
@@ -80,6 +80,10 @@ impl UnmetReason {
 }
 
 impl FactContext<'_> {
+    pub(super) fn names(&self) -> &Names {
+        &self.simulation.setup().names
+    }
+
     pub(super) fn check_fact(&self, fact: &Fact) -> Result<(), UnmetReason> {
         match fact {
             Fact::Leaders(count) => self.check_leader_count(*count),
@@ -87,14 +91,14 @@ impl FactContext<'_> {
                 let expected = self.resolve_nodes(core::slice::from_ref(expected))?;
                 match select::leader(self.simulation) {
                     Some(leader) if expected == [leader] => Ok(()),
-                    actual => Err(format!("{} leads", name_or_nobody(actual)).into()),
+                    actual => Err(format!("{} leads", name_or_nobody(actual, self.names())).into()),
                 }
             }
             Fact::NotLeader(excluded) => {
                 let excluded = self.resolve_nodes(core::slice::from_ref(excluded))?;
                 match select::leader(self.simulation) {
                     Some(leader) if !excluded.contains(&leader) => Ok(()),
-                    actual => Err(format!("{} leads", name_or_nobody(actual)).into()),
+                    actual => Err(format!("{} leads", name_or_nobody(actual, self.names())).into()),
                 }
             }
             Fact::Role { node, is } => self.check_role(node, *is),
@@ -127,15 +131,19 @@ impl FactContext<'_> {
     fn check_role(&self, targets: &[Selector], expected: Role) -> Result<(), UnmetReason> {
         self.check_each_running(targets, |node, state| {
             let role = state.status.role;
-            if role == expected { Ok(()) } else { Err(format!("{node} is {}", role.name())) }
+            if role == expected {
+                Ok(())
+            } else {
+                Err(format!("{node} is {}", role.name(), node = self.names().node(node)))
+            }
         })
     }
 
     fn check_state(&self, targets: &[Selector], key: &str, expected: Option<&str>) -> Result<(), UnmetReason> {
         self.check_each(targets, |node, state| match state.machine.machine().lookup(key) {
             actual if actual.as_deref() == expected => Ok(()),
-            Some(actual) => Err(format!("{key} is \"{actual}\" on {node}")),
-            None => Err(format!("{key} is not set on {node}")),
+            Some(actual) => Err(format!("{key} is \"{actual}\" on {node}", node = self.names().node(node))),
+            None => Err(format!("{key} is not set on {node}", node = self.names().node(node))),
         })
     }
 
@@ -156,13 +164,19 @@ impl FactContext<'_> {
         let leader = [Selector::Leader];
         let targets = if viewpoints.is_empty() { &leader[..] } else { viewpoints };
         self.check_each(targets, |node, state| {
-            let Some(members) = state.members else { return Err(format!("{node} is down")) };
+            let Some(members) = state.members else {
+                return Err(format!("{node} is down", node = self.names().node(node)));
+            };
             let lists_match =
                 members.voters == voters && members.learners == learners && members.observers == observers;
             if lists_match && members.is_joint() == joint {
                 return Ok(());
             }
-            Err(format!("the members according to {node} are {}", text::format_membership(members)))
+            Err(format!(
+                "the members according to {node} are {}",
+                text::format_membership(members, self.names()),
+                node = self.names().node(node)
+            ))
         })
     }
 
@@ -187,7 +201,7 @@ impl FactContext<'_> {
     ) -> Result<(), UnmetReason> {
         for node in self.nodes_or_all_honest(selectors)? {
             if let Some(state) = self.simulation.node(node) {
-                check(node, &state).map_err(|detail| with_lost_disk_note(detail, node, &state))?;
+                check(node, &state).map_err(|detail| with_lost_disk_note(detail, node, &state, self.names()))?;
             }
         }
         Ok(())
@@ -206,7 +220,7 @@ impl FactContext<'_> {
     pub(super) fn check_running(&self, selectors: &[Selector]) -> Result<(), UnmetReason> {
         for node in self.nodes_or_all_honest(selectors)? {
             if self.simulation.node(node).is_none_or(|state| state.log.is_none()) {
-                return Err(UnmetReason::NoMatch(format!("{node} is down")));
+                return Err(UnmetReason::NoMatch(format!("{node} is down", node = self.names().node(node))));
             }
         }
         Ok(())
@@ -217,7 +231,7 @@ impl FactContext<'_> {
         if leaders.len() as u64 == u64::from(count) {
             return Ok(());
         }
-        let names: Vec<String> = leaders.iter().map(ToString::to_string).collect();
+        let names: Vec<String> = leaders.iter().map(|leader| self.names().node(*leader)).collect();
         let verb = if names.len() > 1 { "lead" } else { "leads" };
         let names = if names.is_empty() { "nobody".into() } else { names.join(" and ") };
         Err(format!("{names} {verb} the highest term").into())
@@ -226,8 +240,8 @@ impl FactContext<'_> {
     fn check_snapshot(&self, targets: &[Selector], bound: Bound) -> Result<(), UnmetReason> {
         self.check_each(targets, |node, state| match state.snapshot {
             index if bound.matches(index.0) => Ok(()),
-            LogIndex::ZERO => Err(format!("{node} has no snapshot")),
-            index => Err(format!("the snapshot of {node} ends at index {index}")),
+            LogIndex::ZERO => Err(format!("{node} has no snapshot", node = self.names().node(node))),
+            index => Err(format!("the snapshot of {node} ends at index {index}", node = self.names().node(node))),
         })
     }
 
@@ -238,7 +252,11 @@ impl FactContext<'_> {
         };
         self.check_each_running(targets, |node, state| match state.status.voted_for {
             actual if actual.as_slice() == expected.as_slice() => Ok(()),
-            actual => Err(format!("{node} voted for {}", name_or_nobody(actual))),
+            actual => Err(format!(
+                "{node} voted for {}",
+                name_or_nobody(actual, self.names()),
+                node = self.names().node(node)
+            )),
         })
     }
 
@@ -253,7 +271,11 @@ impl FactContext<'_> {
         }
         self.check_each_running(targets, |node, state| {
             let Term(term) = state.status.term;
-            if bound.matches(term) { Ok(()) } else { Err(format!("{node} is in term {term}")) }
+            if bound.matches(term) {
+                Ok(())
+            } else {
+                Err(format!("{node} is in term {term}", node = self.names().node(node)))
+            }
         })
     }
 
@@ -460,16 +482,16 @@ pub(crate) fn postpone_to_first_request(scenario: &Scenario, period: FaultFreePe
 }
 
 /// Appends a note to `detail` if the node has lost its disk, which may explain the failure.
-pub(super) fn with_lost_disk_note(detail: String, node: NodeId, state: &NodeRef<'_>) -> String {
-    if state.new_disk { format!("{detail}; {node} has lost its disk") } else { detail }
+pub(super) fn with_lost_disk_note(detail: String, node: NodeId, state: &NodeRef<'_>, names: &Names) -> String {
+    if state.new_disk { format!("{detail}; {node} has lost its disk", node = names.node(node)) } else { detail }
 }
 
 fn no_live_node() -> UnmetReason {
     UnmetReason::NoMatch("no honest node is up".into())
 }
 
-fn name_or_nobody(node: Option<NodeId>) -> String {
-    node.map_or_else(|| "nobody".into(), |node| node.to_string())
+fn name_or_nobody(node: Option<NodeId>, names: &Names) -> String {
+    node.map_or_else(|| "nobody".into(), |node| names.node(node))
 }
 
 /// The operation in an entry, if the entry is a client's command.

@@ -31,6 +31,7 @@ mod properties;
 mod reference_tests;
 #[cfg(test)]
 mod rejection_tests;
+mod rename;
 mod run;
 mod select;
 mod sentence;

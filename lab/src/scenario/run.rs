@@ -422,7 +422,12 @@ impl Run {
 
     /// Handles a failed step: the run ends, or skips the step if it is lenient.
     fn fail_step(&mut self, index: usize, message: String) {
-        let step = self.scenario.steps.get(index).map(Step::text).unwrap_or_default();
+        let step = self
+            .scenario
+            .steps
+            .get(index)
+            .map(|step| step.with_names(&self.simulation.setup().names).text())
+            .unwrap_or_default();
         let error = RunError { number: index as u64 + 1, step, message };
         if self.is_lenient {
             self.skipped.push((self.simulation.now(), error));
@@ -458,7 +463,7 @@ impl Run {
             match self.simulation.command(command) {
                 // One command of a pattern may remove the message that the next one targets.
                 Err(CommandError::NoMessage(_)) if pattern_command.is_some() => {}
-                result => result.map_err(|error| error.to_string())?,
+                result => result.map_err(|error| error.describe(&self.simulation.setup().names))?,
             }
         }
 

@@ -94,7 +94,11 @@ impl<P: SimProtocol> World<P> {
         if let Some(after) = after
             && node.disk.durable.is_none_or(|durable| durable < after)
         {
-            let detail = format!("a message to {to} was sent before write {} was durable", after.sequence);
+            let detail = format!(
+                "a message to {to} was sent before write {} was durable",
+                after.sequence,
+                to = self.setup.names.node(to)
+            );
             self.report_violation(Some(index), Some(cause), "a promise waits for its write", detail);
         }
         self.depart(id, from, Endpoint::Node(to), Packet::Peer(message), cause);
@@ -427,7 +431,7 @@ impl<P: SimProtocol> World<P> {
         }
         node.is_backlogged = is_backlogged;
         let change = if is_backlogged { "ignores messages: its backlog is full" } else { "accepts messages again" };
-        let text = format!("{} {change}", node.id);
+        let text = format!("{} {change}", self.setup.names.node(node.id));
         self.recorder
             .emit(self.stamp(index, Some(cause)), || Body::ConditionChanged { kind: ConditionKind::Notice, text });
     }

@@ -126,6 +126,7 @@ fn node_view<P: SimProtocol>(node: &SimNode<P>, setup: &Setup) -> NodeView {
         clock: ClockView { at: node.clock.at, mono: node.clock.mono, rate_ppm: node.clock.rate_ppm },
         status: node.protocol().map(|protocol| protocol.node_status()).unwrap_or_default(),
         commit_at_crash: node.commit_at_crash,
+        role_at_crash: node.role_at_crash,
         durable,
         base,
         log,

@@ -162,7 +162,7 @@ impl<P: SimProtocol> World<P> {
             }
             let is_honest =
                 |suspect: NodeId| self.nodes.iter().any(|node| node.id == suspect && node.adversary.is_none());
-            if let Some(detail) = check_conviction(id, conviction, is_honest) {
+            if let Some(detail) = check_conviction(id, conviction, is_honest, &self.setup.names) {
                 self.report_violation(Some(index), Some(cause), NO_HONEST_CONVICTED, detail);
             }
         }

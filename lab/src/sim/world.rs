@@ -78,6 +78,8 @@ pub(crate) struct SimNode<P: SimProtocol> {
     pub(crate) incarnation: Incarnation,
     /// The highest index on disk that the node knew to be committed at its last crash. Only views read it.
     pub(crate) commit_at_crash: LogIndex,
+    /// The node's role at its last crash.
+    pub(crate) role_at_crash: Role,
     pub(crate) clock: Clock,
     /// The net offset from wall clock jumps, in microseconds.
     pub(crate) wall_offset_us: i64,
@@ -250,6 +252,7 @@ where
             conviction_count: 0,
             commit: LogIndex::ZERO,
             commit_at_crash: LogIndex::ZERO,
+            role_at_crash: Role::Follower,
             role: Role::Follower,
             term: Term(0),
             recorded_status: StatusTracker::default(),
@@ -270,6 +273,10 @@ where
             .collect();
         small_sort::sort(&mut clients, |a, b| a.setup.id < b.setup.id);
 
+        let names = Arc::new(setup.names.clone());
+        let mut checks = P::checks(&config);
+        checks.set_names(&names);
+
         let mut world = Self {
             now: Time(0),
             events: 0,
@@ -286,10 +293,10 @@ where
             violations: Vec::new(),
             convicted: litemap::LiteMap::new(),
             decided: Arc::default(),
-            history: History::default(),
+            history: History::with_names(names),
             early_acks: EarlyAcks::default(),
             is_checking: true,
-            checks: P::checks(&config),
+            checks,
             time_bound: TimeBound::new(nodes.len(), P::stamp_tolerance(&config)),
             progress: ProgressWatch::new(&setup),
             recovery: None,

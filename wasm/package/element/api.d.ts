@@ -21,10 +21,14 @@ export interface Cluster {
   violations: number;
   nodes: {
     id: string;
+    /** The name that the scenario gives the node, or else its ID. It is plain text, not markup. */
+    name: string;
+    /** The name of the node's zone; `null` if the node is in no zone, or if the zones have no names. */
+    zone: string | null;
     liveness: "down" | "up" | "paused" | "crashed" | "halted";
     /** For example "leader" or "follower". A node that is not up keeps its last role. */
     role: string;
-    /** The term, view or ballot. */
+    /** The term, view or ballot. A crashed node reports the one on its disk. */
     term: number;
     lastIndex: number;
     commitIndex: number;

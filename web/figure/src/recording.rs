@@ -145,7 +145,7 @@ impl Recording {
     fn event_line(&self, position: u64) -> Option<(Time, narrate::EventLine)> {
         let record = self.timeline.record(position)?;
         let lookup = |id| self.timeline.record(self.timeline.find(id)?);
-        let line = narrate::event_line(record, self.scenario().protocol, lookup)?;
+        let line = narrate::event_line(record, self.scenario().protocol, lookup, self.timeline.names())?;
         Some((record.at, line))
     }
 
@@ -160,7 +160,7 @@ impl Recording {
                     band.epoch,
                     band.term,
                 );
-                text = format!("{} leads in {term}", band.leader);
+                text = format!("{} leads in {term}", self.timeline.names().node(band.leader));
                 EventKind::Election(band.term)
             }
             (_, Body::Decided { index, term }) => {

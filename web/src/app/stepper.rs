@@ -17,7 +17,12 @@ use crate::words::{act, bar, inspect, stepper as words};
 impl App {
     /// The heading of the selected step.
     pub(super) fn step_title(&self) -> Option<String> {
-        self.model.player().stepper.step.as_ref().map(|step| words::step_title(step.node, &step.input.name))
+        self.model
+            .player()
+            .stepper
+            .step
+            .as_ref()
+            .map(|step| words::step_title(step.node, &step.input.name, &step.names))
     }
 
     /// Renders the debugger.

@@ -1,6 +1,6 @@
 //! Tests that one action shows each subject and the lie, early and late in a run and after other faults.
 
-use quorumscope_core::record::{Detail, Endpoint};
+use quorumscope_core::record::{Detail, Endpoint, Names};
 use quorumscope_core::types::NodeId;
 use quorumscope_figure::draw::cluster::{ClusterPicture, Highlights};
 use quorumscope_figure::draw::traffic::TrafficFrame;
@@ -228,7 +228,7 @@ fn hotstuff_leader_shows_two_faces() {
         let shown_ms = play_until(&mut page, |page| {
             let view = &page.home().view;
             let has_later_vote = view.messages.values().any(|message| {
-                let display = view_model::message_display(&message.content);
+                let display = view_model::message_display(&message.content, Names::NONE);
                 let is_honest = matches!(message.from, Endpoint::Node(id) if !view.nodes[&id].is_byzantine);
                 is_honest && display.kind == view_model::MessageKind::Vote && display.term >= next_view
             });
@@ -317,7 +317,7 @@ fn caption_names_the_checkpoint_in_flight_after_another_fault() {
 
             let carries_state = |page: &Page| {
                 let mut messages = page.home().view.messages.values();
-                messages.any(|message| view_model::message_display(&message.content).snapshot.is_some())
+                messages.any(|message| view_model::message_display(&message.content, Names::NONE).snapshot.is_some())
             };
             play_until(&mut page, carries_state);
             let old_base = page.home().view.nodes[&node].base.index;
@@ -361,7 +361,7 @@ fn snapshot_after_restart_by_hand_is_narrated() {
         page.inject(toggle);
         play_until(&mut page, |page| {
             let mut messages = page.home().view.messages.values();
-            messages.any(|message| view_model::message_display(&message.content).snapshot.is_some())
+            messages.any(|message| view_model::message_display(&message.content, Names::NONE).snapshot.is_some())
         });
         assert_eq!(page.model.run().narration.caption.topic, Some(Topic::SnapshotTransfer), "{}", page.narration());
     }
@@ -390,7 +390,7 @@ fn server_that_is_left_behind_gets_a_snapshot() {
             };
             let carries_snapshot = |page: &Page| {
                 let mut messages = page.home().view.messages.values();
-                messages.any(|message| view_model::message_display(&message.content).snapshot.is_some())
+                messages.any(|message| view_model::message_display(&message.content, Names::NONE).snapshot.is_some())
             };
             waited_ms += play_until(&mut page, |page| carries_snapshot(page) && shows_state(page));
             assert_eq!(
@@ -438,7 +438,8 @@ fn travelling_state_names_its_entries_on_every_screen() {
         play_until(&mut page, |page| page.home().view.nodes[&node].liveness != Liveness::Up);
         play_until(&mut page, |page| {
             let view = &page.home().view;
-            let mut displays = view.messages.values().map(|message| view_model::message_display(&message.content));
+            let mut displays =
+                view.messages.values().map(|message| view_model::message_display(&message.content, Names::NONE));
             view.nodes[&node].liveness == Liveness::Up && displays.any(|display| display.snapshot.is_some())
         });
         for size in PICTURE_SIZES.into_iter().chain([LOW_PHONE, LAPTOP]) {
@@ -459,7 +460,7 @@ fn fetched_state_has_one_card_and_matches_signed_hash() {
         play_until(&mut page, |page| shown(page)[1].contains("hash #"));
 
         let view = &page.home().view;
-        let displays = view.messages.values().map(|message| view_model::message_display(&message.content));
+        let displays = view.messages.values().map(|message| view_model::message_display(&message.content, Names::NONE));
         let digests: Vec<_> = displays.filter_map(|display| display.snapshot).collect();
         let hash = short_hash(digests[0]);
         let [nodes, messages] = shown(&page);

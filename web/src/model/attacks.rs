@@ -99,7 +99,7 @@ pub(super) fn page_items(view: &View, id: NodeId, number: u8) -> Vec<MenuItem> {
 /// Adds the item that starts `attack`, or one for each client if it targets a client.
 fn add_items(items: &mut Vec<MenuItem>, view: &View, id: NodeId, attack: Attack) {
     let mut attackers = accomplices(view, id, attack);
-    let label = words::label_with_accomplices(attack, &attackers);
+    let label = words::label_with_accomplices(attack, &attackers, &view.names);
     attackers.push(id);
     let mut add = |label: &str, action| {
         let description = view_model::attack_description(attack);
@@ -109,7 +109,10 @@ fn add_items(items: &mut Vec<MenuItem>, view: &View, id: NodeId, attack: Attack)
     let victims = view_model::possible_victims(view, attack.name(), &attackers);
     if attack.targets_clients() {
         for client in victims.into_iter().take(MAX_CENSORED_CLIENTS) {
-            add(&words::censor_label(client), Action::Execute(attack_command(attack, &attackers, vec![client])));
+            add(
+                &words::censor_label(client, &view.names),
+                Action::Execute(attack_command(attack, &attackers, vec![client])),
+            );
         }
     } else if let Some(Endpoint::Node(last_node)) = victims.last() {
         let draft = AttackDraft { attack, attackers, victims: small_sort::set([*last_node]) };

@@ -336,6 +336,7 @@ impl Laboratory {
 
         let scenario = run.scenario.text().into();
         let property = property.clone();
+        let node = node.map(|node| run.cursor.timeline.names().node(node));
         let mut counterexample = Counterexample { scenario, property, detail, node, at, captions: Vec::new() };
         counterexample.captions.push(Caption::of_violation(&counterexample));
         Some(PinnedViolation {

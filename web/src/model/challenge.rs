@@ -208,7 +208,7 @@ impl ChallengeScreen {
         let game = &mut self.game;
         let selectable = game.challenge.selectable();
         if let Some(unselectable_node) = nodes.iter().find(|node| !selectable.contains(node)) {
-            game.rejection = Some(words::not_selectable(*unselectable_node));
+            game.rejection = Some(words::not_selectable(*unselectable_node, &game.challenge.scenario.names()));
         }
         let is_playable = game.user_attempt.is_none() && game.attempt.last_turn().status == Status::Open;
         nodes.retain(|node| is_playable && selectable.contains(node));
@@ -231,7 +231,7 @@ impl ChallengeScreen {
         let attempt = match game.challenge.play(&moves) {
             Ok(attempt) => attempt,
             Err((_, reason)) => {
-                game.rejection = Some(words::move_rejected(&reason));
+                game.rejection = Some(words::move_rejected(&reason, &game.challenge.scenario.names()));
                 return Vec::new();
             }
         };

@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use quorumscope_core::entry::{Entry, EntryKind};
-use quorumscope_core::record::{Body, DiskSpeed, Record, StreamStart};
+use quorumscope_core::record::{Body, DiskSpeed, Names, Record, StreamStart};
 use quorumscope_core::types::{LogIndex, NodeId, Term, Time};
 use quorumscope_lab::presentation::chart::{Chart, Charts};
 use quorumscope_lab::presentation::explanation::committed::{CommitSupport, commit_support};
@@ -106,6 +106,8 @@ pub struct Marks {
     pub words: Vec<(u64, String)>,
     /// Whether winning a ballot does not make a node a leader, as in single-decree Paxos.
     pub leaderless: bool,
+    /// The names of the leaders in `terms`.
+    pub names: Names,
 }
 
 /// Recent events that are still drawn.
@@ -222,6 +224,7 @@ impl Cursor {
         self.marks = Shared::new(Marks {
             words,
             leaderless,
+            names: self.timeline.names().clone(),
             marks: self.timeline.marks().to_vec(),
             terms: self.timeline.terms().to_vec(),
             gaps: super::live::gaps(&self.timeline),

@@ -184,8 +184,8 @@ impl Column {
         Some(match self {
             Self::Role => role_label(view, id, node),
             Self::Term => status?.term.within_instance().0.to_string(),
-            Self::Vote => status?.voted_for?.to_string(),
-            Self::Leader => status?.leader?.to_string(),
+            Self::Vote => view.names.node(status?.voted_for?),
+            Self::Leader => view.names.node(status?.leader?),
             Self::Commit => status?.commit.0.to_string(),
             Self::Last => node.last_index().0.to_string(),
             Self::Next => progress()?.next.0.to_string(),

@@ -126,7 +126,11 @@ impl Player {
     /// Sets the tool. If it starts with nodes already chosen, the button that confirms it gets the focus.
     pub(super) fn set_tool(&mut self, tool: Tool) -> Vec<Effect> {
         if let Tool::Victims(draft) = &tool {
-            self.notice = Some(Notice { text: attacks::victim_prompt(draft), is_error: false, offers_undo: false });
+            self.notice = Some(Notice {
+                text: attacks::victim_prompt(draft, &self.run().cursor.view.names),
+                is_error: false,
+                offers_undo: false,
+            });
             // Only the cluster picture has nodes to choose.
             if self.views != Views::Both {
                 self.views = Views::Ring;

@@ -109,7 +109,7 @@ impl EventList {
             let is_message = matches!(record.body, Body::Sent { .. });
             let is_listed = match &query {
                 _ if is_message && !has_messages => false,
-                Some(query) => query.matches(record, timeline.protocol(), lookup),
+                Some(query) => query.matches(record, timeline.protocol(), lookup, timeline.names()),
                 None => is_message || event_row(timeline, record).is_some(),
             };
             if is_listed {
@@ -191,7 +191,12 @@ impl EventList {
 fn format_row(timeline: &Timeline, position: u64) -> Option<ListedEvent> {
     let record = timeline.record(position.checked_sub(timeline.dropped())?)?;
     if let Body::Sent { to, message, .. } = &record.body {
-        let text = words::message_summary(record.node?, *to, &view_model::peer_message_display(message).name);
+        let text = words::message_summary(
+            record.node?,
+            *to,
+            &view_model::peer_message_display(message, timeline.names()).name,
+            timeline.names(),
+        );
         return Some(ListedEvent { position, at: record.at, text, is_headline: false });
     }
     let event = event_row(timeline, record)?;

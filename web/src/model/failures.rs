@@ -96,7 +96,7 @@ fn rejection_in(record: &Record, view: &View) -> Option<Failure> {
         Event::Raft(event) => rejected_vote(event, record.node?, view),
         Event::Paxos(event) => {
             let paxos::Event::Rejected(ballot, promised) = event else { return None };
-            let [predicate, reason] = words::ballot_rejection(*ballot, *promised);
+            let [predicate, reason] = words::ballot_rejection(*ballot, *promised, &view.names);
             let sender = if record.node == Some(ballot.node) { None } else { Some(Endpoint::Node(ballot.node)) };
             Some(Failure { sender, ..new_failure(&predicate, &reason) })
         }
@@ -142,7 +142,7 @@ fn rejected_vote(event: &raft::Event, voter: NodeId, view: &View) -> Option<Fail
 
     let last_entry = view.nodes.get(&voter)?.entry(index).filter(|entry| entry.term == last_term);
     let entry_label = words::entry_name(index, last_term, last_entry.map(|entry| &**entry));
-    let text = words::vote_rejection(reason, candidate, &entry_label);
+    let text = words::vote_rejection(reason, candidate, &entry_label, &view.names);
     let entry = if reason == VoteRejection::LogBehind && last_entry.is_some() { Some(index) } else { None };
     let predicate = if pre_vote { words::WOULD_VOTE_NO } else { words::VOTED_NO };
     Some(Failure { sender: Some(Endpoint::Node(candidate)), entry, ..new_failure(predicate, &text) })
@@ -190,7 +190,7 @@ fn stalled_request(operation: &OperationView, view: &View, is_weakened: bool) ->
         return Some(new_failure(words::NO_RESPONSE, words::TOO_FEW_NODES));
     }
     if let Some(leader) = view.leader().filter(|leader| ring::is_cut(view, operation.to, *leader)) {
-        return Some(new_failure(words::NO_RESPONSE, &words::leader_unreachable(leader)));
+        return Some(new_failure(words::NO_RESPONSE, &words::leader_unreachable(leader, &view.names)));
     }
 
     let is_stuck = view.is_bft() && operation.replies.is_empty() && !has_messages_in_flight(view, operation.to);
@@ -205,7 +205,7 @@ fn stalled_request(operation: &OperationView, view: &View, is_weakened: bool) ->
 fn has_messages_in_flight(view: &View, node: NodeId) -> bool {
     let involves_node = |message: &MessageView| {
         [message.from, message.to].contains(&Endpoint::Node(node))
-            && !view_model::message_display(&message.content).kind.is_routine()
+            && !view_model::message_display(&message.content, &view.names).kind.is_routine()
     };
     view.messages.values().any(involves_node) || view.nodes.values().any(|node| !node.waiting.is_empty())
 }

@@ -145,7 +145,7 @@ pub fn explain_selection(
     let lookup = |id: RecordId| record_by_id(timeline, id);
     if insight.chain.is_empty()
         && let Some(origin) = origin
-        && let Some(chain) = explanation::causal_chain(origin, view.protocol_name(), lookup)
+        && let Some(chain) = explanation::causal_chain(origin, view.protocol_name(), lookup, &view.names)
     {
         insight.chain = chain.links.into_iter().skip(1).take(MAX_CAUSES).collect();
     }
@@ -163,7 +163,9 @@ fn explain_leader_change(
     let Some((old_leader, new_leader)) = leader_change(timeline, view, selection) else { return };
     let records = records_at_election(timeline, position, new_leader);
     let lookup = |id: RecordId| record_by_id(timeline, id);
-    if let Some(change) = leader::explain_leader_change(records, lookup, view.protocol_name(), old_leader, new_leader) {
+    if let Some(change) =
+        leader::explain_leader_change(records, lookup, view.protocol_name(), old_leader, new_leader, &view.names)
+    {
         insight.chain = change.causes;
         let question = words::LEADER_CHANGE_QUESTION.into();
         insight.explanations.push(Explained { question, answer: change.explanation, at: Some(change.at) });
@@ -201,7 +203,7 @@ fn explain_node(
         if let Some(record) = record
             && manual_crashes.iter().any(|(at, target)| is_requested_crash(record, *target, *at))
         {
-            answer.explanation.sentence = words::crashed_by_user(node);
+            answer.explanation.sentence = words::crashed_by_user(node, &view.names);
         }
         origin = Some(answer.record);
         let at = record.map(|record| record.at);
@@ -215,12 +217,13 @@ fn explain_node(
     // The start of the epoch may be older than the search window, so find it through its mark.
     if let Some(record) = epochs.last() {
         origin.get_or_insert(record.id);
-        let answer = explanation::explain(record, view.protocol_name(), lookup);
+        let answer = explanation::explain(record, view.protocol_name(), lookup, &view.names);
         insight.explanations.push(Explained { question: words::voters_question(view), answer, at: Some(record.at) });
     }
 
     for record in find::latest_steps_of_node(timeline, position, node, MAX_STEPS) {
-        let text = crate::words::stepper::step_title(node, &StepInput::from_first_record(timeline, record).name);
+        let text =
+            crate::words::stepper::step_title(node, &StepInput::from_first_record(timeline, record).name, &view.names);
         insight.steps.push(EventRow { id: record.id, at: record.at, text, headline: false });
     }
     origin
@@ -249,7 +252,7 @@ fn explain_record(insight: &mut Insight, timeline: &Timeline, view: &View, posit
     let Some(record) = lookup(id) else { return };
     insight.explanations.push(Explained {
         question: words::EVENT_QUESTION.into(),
-        answer: explanation::explain(record, view.protocol_name(), lookup),
+        answer: explanation::explain(record, view.protocol_name(), lookup, &view.names),
         at: Some(record.at),
     });
 
@@ -378,7 +381,7 @@ pub(super) fn latest_event_time(timeline: &Timeline, position: u64) -> Time {
 /// Returns the event list row for a record, if it has one.
 pub(super) fn event_row(timeline: &Timeline, record: &Record) -> Option<EventRow> {
     let lookup = |id: RecordId| record_by_id(timeline, id);
-    let line = narrate::event_line(record, timeline.protocol(), lookup)?;
+    let line = narrate::event_line(record, timeline.protocol(), lookup, timeline.names())?;
     Some(EventRow { id: record.id, at: record.at, text: line.text, headline: line.importance == Importance::Headline })
 }
 

@@ -61,6 +61,8 @@ pub struct MenuItem {
 pub struct Menu {
     /// The node, link or message that the menu belongs to.
     pub subject: Selection,
+    /// The accessible name.
+    pub label: String,
     /// The open page.
     pub page: MenuPage,
     /// The buttons of that page. Never empty.
@@ -106,7 +108,11 @@ fn message_list(view: &View, node: NodeId) -> Vec<MenuItem> {
         for (record, copy) in bundle.keys.iter().step_by(messages_per_item) {
             let Some(message) = view.messages.get(&(*record, *copy)) else { continue };
             let select = Action::Select(Some(Selection::Message(*record, *copy)));
-            items.push(action_item("menu-message", &act::message_label(message, messages_per_item - 1), select));
+            items.push(action_item(
+                "menu-message",
+                &act::message_label(message, messages_per_item - 1, &view.names),
+                select,
+            ));
         }
     }
     items
@@ -144,7 +150,11 @@ impl Model {
         if has_details && page == MenuPage::Main {
             items.push(action_item("details", act::DETAILS, Action::Sheet(Some(self.panel_for(subject)))));
         }
-        if items.is_empty() { None } else { Some(Menu { subject, page, items }) }
+        if items.is_empty() {
+            None
+        } else {
+            Some(Menu { subject, label: act::menu_label(subject, &self.run().cursor.view.names), page, items })
+        }
     }
 
     /// Returns one page of a node's menu. Empty if the node does not exist at the cursor.
@@ -159,7 +169,11 @@ impl Model {
             MenuPage::Links => {
                 for peer in view.nodes.keys().filter(|peer| **peer != id) {
                     let select = Action::Select(Some(Selection::Link(id, *peer)));
-                    items.push(action_item("menu-link", &act::link_action_label(act::LINK, id, *peer), select));
+                    items.push(action_item(
+                        "menu-link",
+                        &act::link_action_label(act::LINK, id, *peer, &self.run().cursor.view.names),
+                        select,
+                    ));
                 }
             }
             MenuPage::Messages => items.append(&mut message_list(view, id)),
@@ -261,11 +275,15 @@ impl Model {
             if is_cut(&self.run().cursor.view, from, to) {
                 command_item(
                     "menu-heal-link",
-                    &act::link_action_label(act::HEAL, from, to),
+                    &act::link_action_label(act::HEAL, from, to, &self.run().cursor.view.names),
                     Command::HealLink(direction),
                 )
             } else {
-                command_item("menu-cut", &act::link_action_label(act::CUT, from, to), Command::Cut(direction))
+                command_item(
+                    "menu-cut",
+                    &act::link_action_label(act::CUT, from, to, &self.run().cursor.view.names),
+                    Command::Cut(direction),
+                )
             }
         };
         vec![toggle_item(from, to), toggle_item(to, from)]
@@ -321,7 +339,16 @@ impl Model {
                 items.push(action_item("menu-move", &game.challenge.label(&candidate), action));
             }
         }
-        if items.is_empty() { None } else { Some(Menu { subject, page: MenuPage::Main, items }) }
+        if items.is_empty() {
+            None
+        } else {
+            Some(Menu {
+                subject,
+                label: act::menu_label(subject, &self.run().cursor.view.names),
+                page: MenuPage::Main,
+                items,
+            })
+        }
     }
 }
 

@@ -36,7 +36,11 @@ impl Model {
             }
             Selection::Entry(..) | Selection::Client(_) | Selection::Record(_) => return None,
         };
-        if items.is_empty() { None } else { Some(Menu { subject, page, items }) }
+        if items.is_empty() {
+            None
+        } else {
+            Some(Menu { subject, label: act::menu_label(subject, &self.player().run().cursor.view.names), page, items })
+        }
     }
 
     fn hard_node_items(&self, game: &Game, node: NodeId, page: MenuPage) -> Vec<MenuItem> {

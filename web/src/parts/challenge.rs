@@ -133,10 +133,11 @@ fn condition_item(
 /// explains what it needs. A hard challenge has its moves on nodes, links and messages only in the picture.
 fn move_buttons(props: &PanelProps) -> Html {
     let Game { challenge, attempt, rejection, .. } = &props.game;
+    let names = challenge.scenario.names();
     let node_button = |node: NodeId| {
         html! {
             <button aria-pressed={props.selected.contains(&node).to_string()} data-testid={format!("select-{node}")}
-                onclick={click_handler(&props.on_action, Action::ToggleNode(node))}>{ node.to_string() }</button>
+                onclick={click_handler(&props.on_action, Action::ToggleNode(node))}>{ names.node(node) }</button>
         }
     };
     let move_button = |(index, kind): (usize, &MoveKind)| {

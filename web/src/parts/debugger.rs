@@ -36,7 +36,7 @@ pub fn node_table(NodesProps { view, selected, on_action }: &NodesProps) -> Html
         html! {
             <tbody class={classes!(is_down.then_some("down"), (*selected == Some(*id)).then_some("selected"))}>
                 <tr data-testid={format!("state-{id}")}>
-                    <th scope="row"><button class="plain" onclick={on_select}>{ id.to_string() }</button></th>
+                    <th scope="row"><button class="plain" onclick={on_select}>{ view.names.node(*id) }</button></th>
                     { for columns.iter().map(|column| html! { <td>{ variable_value(*column, view, *id, leader) }</td> }) }
                 </tr>
                 if !notes.is_empty() { <tr class="notes"><td></td><td colspan={columns.len().to_string()}>{ notes.join(", ") }</td></tr> }
@@ -50,7 +50,7 @@ pub fn node_table(NodesProps { view, selected, on_action }: &NodesProps) -> Html
                 { memoized((columns, view.term_noun()), column_headings) }
                 { for view.nodes.iter().map(node_row) }
             </table>
-            if columns.contains(&Column::Next) { <p class="quiet">{ words::progress_owner_note(leader) }</p> }
+            if columns.contains(&Column::Next) { <p class="quiet">{ words::progress_owner_note(leader, &view.names) }</p> }
         </details>
     }
 }

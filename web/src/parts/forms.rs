@@ -104,8 +104,13 @@ fn operation_row(client: ClientId, operation: &OperationView, props: &ClientsPro
             words::outcome_with_latency(&text, duration) + &words::attempts_suffix(operation.attempts)
         }
         None => match operation.replies.iter().max_by_key(|reply| reply.equal) {
-            None => format!("{} · {}{}", words::PENDING, operation.to, words::attempts_suffix(operation.attempts)),
-            Some(reply) => words::unconfirmed_status(verdict, reply.by, reply.equal, reply.needed),
+            None => format!(
+                "{} · {}{}",
+                words::PENDING,
+                props.view.names.node(operation.to),
+                words::attempts_suffix(operation.attempts)
+            ),
+            Some(reply) => words::unconfirmed_status(verdict, reply.by, reply.equal, reply.needed, &props.view.names),
         },
     };
     html! {
@@ -235,7 +240,10 @@ fn RequestForms(props: &RequestProps) -> Html {
         .map(|(consistency, test_id, label)| button(RequestKind::Read(consistency), test_id, label, read_disabled))
         .collect();
 
-    let routing = to.map_or_else(|| protocol.presentation().request_routing.to_owned(), act::target_node_hint);
+    let routing = to.map_or_else(
+        || protocol.presentation().request_routing.to_owned(),
+        |node| act::target_node_hint(node, &props.view.names),
+    );
     let hint = html! { <p class="quiet">{ command_error.unwrap_or(routing) }</p> };
     if machine == MachineKind::Kv {
         return html! {

@@ -60,7 +60,7 @@ pub fn inspector(props: &Props) -> Html {
         Some(Selection::Message(id, copy)) => message_details(id, copy, props),
         Some(Selection::Entry(node, index)) => entry_details(node, index, props),
         Some(Selection::Client(client)) => {
-            html! { <><h2>{ words::inspector::client_title(client) }{ close_button(props) }</h2>{ explanations(props) }</> }
+            html! { <><h2>{ words::inspector::client_title(client, &props.view.names) }{ close_button(props) }</h2>{ explanations(props) }</> }
         }
         Some(Selection::Record(_)) => {
             html! { <><h2>{ words::inspector::EVENT }{ close_button(props) }</h2>{ explanations(props) }</> }
@@ -148,9 +148,9 @@ fn node_details(id: NodeId, props: &Props) -> Html {
 
     html! {
         <>
-            <h2>{ words::inspector::node_title(id) }{ close_button(props) }</h2>
+            <h2>{ words::inspector::node_title(id, &props.view.names) }{ close_button(props) }</h2>
             if let Some(at) = silent_since {
-                <p class="note" data-testid="silent">{ words::inspector::stale_node_warning(id, at) }</p>
+                <p class="note" data-testid="silent">{ words::inspector::stale_node_warning(id, at, &props.view.names) }</p>
             }
             <dl class="node-state" data-testid="node-state">{ for Column::of_node(&props.view).iter().map(|column| html! {
                 <div>{ definition_row(&words::debugger::column_heading(*column, props.view.term_noun()), debugger::variable_value(*column, &props.view, id, None)) }</div>
@@ -163,7 +163,7 @@ fn node_details(id: NodeId, props: &Props) -> Html {
                 if let Some(threat) = view_model::threat_display(&props.view, node) { { definition_row(inspect::THREAT, html! { <span data-testid="threat"><b>{ threat.level }</b>{ ": " }{ threat.reasons }</span> }) } }
                 if props.view.change_mechanism() == ChangeMechanism::ByEpochs { { definition_row(inspect::EPOCH, words::inspector::epoch_status(node.epoch(), props.view.epoch, is_up)) } }
                 { definition_row(inspect::MEMBERSHIP, view_model::member_status_label(props.view.member_status_in(id, &cluster_members))) }
-                { definition_row(inspect::MEMBERS, view_model::membership_label(&members)) }
+                { definition_row(inspect::MEMBERS, view_model::membership_label(&members, &props.view.names)) }
                 if let Some(rounds) = rounds { { definition_row(inspect::HEARTBEAT, words::inspector::heartbeat_status(rounds, props.view.at)) } }
                 if let Some(conflict) = conflict { { definition_row(inspect::CONFLICT, html! { <span class="bad" data-testid="differs">{ conflict.text }</span> }) } }
                 { definition_row(inspect::LOG, words::inspector::log_summary(node.log.len() as u64, node.base.index, status.commit, is_up)) }
@@ -191,7 +191,7 @@ fn attack_rows(attack_state: &AttackState, props: &Props) -> Html {
         <span data-testid="lies">
             <b>{ words::inspector::attack_period(attack_state.since, attack_state.at) }</b>
             { for attack_state.attacks.iter().map(|name| html! { <span class="trick"><b>{ name }</b>{ ": " }{ description(name) }</span> }) }
-            <span class="quiet">{ words::inspector::attack_targets(&view_model::targeted_endpoints(&props.view, &attack_state.attacks, &attack_state.against)) }</span>
+            <span class="quiet">{ words::inspector::attack_targets(&view_model::targeted_endpoints(&props.view, &attack_state.attacks, &attack_state.against), &props.view.names) }</span>
         </span>
     }
 }
@@ -235,7 +235,7 @@ fn progress_table(id: NodeId, node: &NodeView, props: &Props) -> Html {
             <thead><tr><th>{ words::inspector::PEER }</th><th>{ words::inspector::NEXT }</th><th>{ words::inspector::MATCH }</th><th>{ words::inspector::LAST_REPLY }</th></tr></thead>
             <tbody>{ for node.status.progress.iter().filter(|peer| peer.node != id).map(|peer| html! {
                 <tr key={peer.node.0} data-testid={format!("progress-{}", peer.node)}>
-                    <th scope="row">{ peer.node.to_string() }<span>{ words::inspector::replication_mode(peer, unsent_entries(peer)) }</span></th>
+                    <th scope="row">{ props.view.names.node(peer.node) }<span>{ words::inspector::replication_mode(peer, unsent_entries(peer)) }</span></th>
                     <td>{ peer.next.0 }</td><td>{ peer.matched.0 }</td><td>{ last_response(peer) }</td>
                 </tr>
             }) }</tbody>
@@ -265,7 +265,7 @@ fn link_details(from: NodeId, to: NodeId, props: &Props) -> Html {
     let is_link_cut = is_cut(&props.view, from, to);
     html! {
         <>
-            <h2>{ words::inspector::link_title(from, to) }{ close_button(props) }</h2>{ explanations(props) }
+            <h2>{ words::inspector::link_title(from, to, &props.view.names) }{ close_button(props) }</h2>{ explanations(props) }
             <p class="quiet">{ if is_link_cut { words::inspector::LINK_CUT } else { words::inspector::LINK_OPEN } }</p>
         </>
     }
@@ -280,14 +280,14 @@ fn message_details(id: RecordId, copy: u32, props: &Props) -> Html {
         };
         return html! { <><h2>{ words::inspector::MESSAGE }{ close_button(props) }</h2>{ explanations(props) }<p class="quiet" data-testid="not-on-its-way">{ text }</p></> };
     };
-    let display = view_model::message_display(&message.content);
+    let display = view_model::message_display(&message.content, &props.view.names);
     html! {
         <>
             <h2>{ words::inspector::MESSAGE }{ close_button(props) }</h2>{ explanations(props) }
             <p class="title">{ display.name }</p>
             <dl class="values">
-                { definition_row(inspect::FROM, message.from.to_string()) }
-                { definition_row(inspect::TO, message.to.to_string()) }
+                { definition_row(inspect::FROM, props.view.names.given_or_id(message.from)) }
+                { definition_row(inspect::TO, props.view.names.given_or_id(message.to)) }
                 { for display.fields.into_iter().map(|(name, value)| definition_row(name, value)) }
                 { definition_row(inspect::SENT, words::inspector::format_time(message.departed)) }
                 if message.held { { definition_row(inspect::ARRIVES, inspect::HELD) } }
@@ -300,21 +300,25 @@ fn message_details(id: RecordId, copy: u32, props: &Props) -> Html {
 fn entry_details(node: NodeId, index: LogIndex, props: &Props) -> Html {
     let view = &props.view;
     let Some(entry) = view.nodes.get(&node).and_then(|node| node.entry(index)) else {
-        return html! { <><h2>{ words::inspector::entry_title(index, node) }{ close_button(props) }</h2>{ explanations(props) }<p class="quiet">{ words::inspector::NO_ENTRY }</p></> };
+        return html! { <><h2>{ words::inspector::entry_title(index, node, &props.view.names) }{ close_button(props) }</h2>{ explanations(props) }<p class="quiet">{ words::inspector::NO_ENTRY }</p></> };
     };
     let nodes_with_entry = |condition: &dyn Fn(&NodeView) -> bool| {
         let names: Vec<String> = view
             .nodes
             .iter()
             .filter(|(_, peer_view)| peer_view.term_at(index) == Some(entry.term) && condition(peer_view))
-            .map(|(id, _)| id.to_string())
+            .map(|(id, _)| view.names.node(*id))
             .collect();
-        if names.is_empty() { inspect::NOBODY.to_owned() } else { names.join(" ") }
+        if names.is_empty() {
+            inspect::NOBODY.to_owned()
+        } else {
+            names.join(if view.names.nodes.is_empty() { " " } else { ", " })
+        }
     };
     html! {
         <>
-            <h2>{ words::inspector::entry_title(index, node) }{ close_button(props) }</h2>{ explanations(props) }
-            <p class="title">{ view_model::entry_display(entry.borrowed()).text }</p>
+            <h2>{ words::inspector::entry_title(index, node, &props.view.names) }{ close_button(props) }</h2>{ explanations(props) }
+            <p class="title">{ view_model::entry_display(entry.borrowed(), &props.view.names).text }</p>
             <dl class="values">
                 { definition_row(&words::inspector::era_label(props.view.term_noun()), html! { <b class="hued" data-hue={hue_in(&props.view, entry.term).to_string()}>{ entry.term.within_instance().0 }</b> }) }
                 { definition_row(inspect::STORED_ON, nodes_with_entry(&|_| true)) }

@@ -10,7 +10,9 @@ use crate::words::live as words;
 /// Renders the line.
 pub fn live_status((status, on_action): &(LiveStatus, Callback<Action>)) -> Html {
     let (speed, duration) = match &status.pacing {
-        Some(Pacing::SlowMotion(period)) => (words::SLOW_MOTION, Some(words::real_duration(period, status.protocol))),
+        Some(Pacing::SlowMotion(period)) => {
+            (words::SLOW_MOTION, Some(words::real_duration(period, status.protocol, &status.names)))
+        }
         Some(Pacing::CatchingUp) => (words::CATCHING_UP, None),
         Some(Pacing::RealTime) => (words::REAL_TIME, None),
         None => (words::RECORDING, None),

@@ -176,7 +176,7 @@ fn batch_change_form(leader: NodeId, view: &Shared<View>, on_action: &Callback<A
     let node_row = |node: NodeId| {
         let status = view.member_status_in(node, &members);
         html! {
-            <label key={node.0}><b>{ node.to_string() }</b><span>{ view_model::member_status_label(status) }</span>
+            <label key={node.0}><b>{ view.names.node(node) }</b><span>{ view_model::member_status_label(status) }</span>
                 <select data-testid={field_id(node)}>
                     <option key="" value="" selected=true>{ act::NO_CHANGE }</option>
                     { for MemberEdit::ALL.into_iter().filter(|edit| edit.applies_to(status, view.protocol_name())).map(|edit| html! {

@@ -48,7 +48,7 @@ pub fn menu(Props { menu, surroundings, on_action }: &Props) -> Html {
     };
     html! {
         <div class={classes!("action-menu", surroundings.is_none().then_some("docked"))} {style} role="group"
-            aria-label={act::menu_label(menu.subject)} data-testid="action-menu">
+            aria-label={menu.label.clone()} data-testid="action-menu">
             // The key resets the scroll position and the focus for each page.
             <div key={page_key(menu.page)}>
                 <>{ for menu.items.iter().enumerate().map(button) }</>

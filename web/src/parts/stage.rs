@@ -318,7 +318,9 @@ fn commit_notice(props: &Props, cluster: &ClusterPicture) -> Option<Shape> {
         .values()
         .find_map(|node| node.entry(index).filter(|entry| view.decided.get(&index) == Some(&entry.term)));
     let caption = match entry {
-        Some(entry) if details.entries => words::commit_notice(&view_model::long_label(entry.borrowed())),
+        Some(entry) if details.entries => {
+            words::commit_notice(&view_model::long_label(entry.borrowed(), &props.view.names))
+        }
         Some(_) | None => view.commit_caption(index),
     };
     cluster.commit_notice([&caption, &recent.support.text], &recent.support.nodes, strength)
@@ -390,9 +392,9 @@ fn tools_props(Props { view, tool, capabilities, can_undo, can_redo, on_action, 
     let confirmation = match tool {
         Tool::Select => None,
         Tool::Partition(side) => {
-            Some((words::partition_button_label(side), (1..view.nodes.len()).contains(&side.len())))
+            Some((words::partition_button_label(side, &view.names), (1..view.nodes.len()).contains(&side.len())))
         }
-        Tool::Victims(draft) => Some((attacks::confirm_label(draft), draft.command(view).is_some())),
+        Tool::Victims(draft) => Some((attacks::confirm_label(draft, &view.names), draft.command(view).is_some())),
     };
     let is_cut = !view.cut.is_empty();
     ToolsProps {

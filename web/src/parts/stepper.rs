@@ -123,7 +123,7 @@ pub fn stepper(props: &Props) -> Html {
         let is_on = props.is_same_node;
         step_buttons.push(props.toggle(
             "same-node",
-            &words::same_node_label(step.node),
+            &words::same_node_label(step.node, &step.names),
             is_on,
             StepAction::SameNode(!is_on),
         ));
@@ -317,7 +317,7 @@ fn sent_messages(step: &Step, props: &Props) -> Vec<Html> {
     for message in &step.sent {
         items.push(props.button(
             "follow",
-            &words::follow_message_label(message),
+            &words::follow_message_label(message, &step.names),
             StepAction::Go(Selection::Message(message.id, 0)),
         ));
     }

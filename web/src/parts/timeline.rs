@@ -5,6 +5,7 @@
 
 use core::cmp::Ordering;
 
+use quorumscope_core::record::Names;
 use quorumscope_core::types::Time;
 use quorumscope_lab::presentation::timeline::{Mark, MarkKind, TermBand};
 use quorumscope_lab::presentation::view_model;
@@ -262,7 +263,7 @@ fn render_run_lane(props: &RunLaneProps) -> Html {
     let ruler = Ruler::new(props.from, props.to, props.width);
     let bands = props.marks.terms.iter().enumerate().filter_map(|(index, band)| {
         let order = (index + 1).cmp(&props.started_bands);
-        render_band(band, props.protocol, order, props.band_height, &ruler)
+        render_band(band, props.protocol, order, props.band_height, &ruler, &props.marks.names)
     });
     let gaps = props.marks.gaps.iter().filter_map(|(from, to)| ruler.span(Micros::from(*from), Micros::from(*to)));
     let gap_y = BAND_TOP + props.band_height - 2.0;
@@ -321,10 +322,17 @@ const CHARACTER_WIDTH: f64 = 7.5;
 const MIN_LABELLED_SHARE: f64 = 1.0 / 6.0;
 
 /// Renders a band. `order` compares it with the latest band at the cursor, which alone names its leader.
-fn render_band(band: &TermBand, protocol: ProtocolName, order: Ordering, height: f64, ruler: &Ruler) -> Option<Html> {
+fn render_band(
+    band: &TermBand,
+    protocol: ProtocolName,
+    order: Ordering,
+    height: f64,
+    ruler: &Ruler,
+    names: &Names,
+) -> Option<Html> {
     let to = band.to.map_or(ruler.to, Micros::from);
     let (x, width) = ruler.span(Micros::from(band.from), to)?;
-    let full_label = texts::band_label(protocol, band);
+    let full_label = texts::band_label(protocol, band, names);
     // The candidates, from the longest to the shortest.
     let labels = [
         full_label.clone(),
@@ -461,8 +469,8 @@ mod tests {
     fn bands_have_protocol_label_and_distinct_hue() {
         use quorumscope_core::types::{NodeId, Term};
         let band = TermBand { term: Term(1), epoch: 0, leader: NodeId(1), from: Time(0), to: None };
-        assert_eq!(texts::band_label(ProtocolName::Paxos, &band), "ballot 1 · n1 proposes");
-        assert_eq!(texts::band_label(ProtocolName::Raft, &band), "term 1 · n1 leads");
+        assert_eq!(texts::band_label(ProtocolName::Paxos, &band, Names::NONE), "ballot 1 · n1 proposes");
+        assert_eq!(texts::band_label(ProtocolName::Raft, &band, Names::NONE), "term 1 · n1 leads");
         assert!(![0, non_grey_hue(Term(1))].contains(&non_grey_hue(Term(0))));
     }
 }

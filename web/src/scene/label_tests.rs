@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use quorumscope_core::record::Endpoint;
+use quorumscope_core::record::{Endpoint, Names};
 use quorumscope_core::types::Time;
 use quorumscope_figure::draw::cluster::{ClusterPicture, Details, Highlights};
 use quorumscope_figure::draw::traffic::TrafficFrame;
@@ -306,7 +306,7 @@ fn votes_on_one_link_travel_as_one_bundle() {
     let mut counts: BTreeMap<(Endpoint, Endpoint, MessageKind), usize> = BTreeMap::new();
     let link_and_kind = |key| {
         let message = view.messages.get(&key).expect("the message is in flight");
-        (message.from, message.to, view_model::message_display(&message.content).kind)
+        (message.from, message.to, view_model::message_display(&message.content, Names::NONE).kind)
     };
     for key in view.messages.keys() {
         *counts.entry(link_and_kind(*key)).or_default() += 1;

@@ -108,8 +108,8 @@ pub struct Counterexample {
     pub property: String,
     /// The checker's description.
     pub detail: String,
-    /// The node at which the violation occurred, if any.
-    pub node: Option<NodeId>,
+    /// The name of the node at which the violation occurred, if it is specific to one.
+    pub node: Option<String>,
     /// The time of the violation.
     pub at: Time,
     /// The explanation, in time order. It always includes the violation.
@@ -277,6 +277,7 @@ fn build_counterexample(mut scenario: Scenario, property_name: &str, blamed: &[R
     scenario.expect =
         vec![Expect { when: When::At(violation.at), facts: vec![Fact::Violation(Some(property_name.into()))] }];
     let Violation { at, node, property, detail } = violation;
+    let node = node.map(|node| scenario.names().node(node));
     let mut result = Counterexample { scenario: scenario.to_toml(), property, detail, node, at, captions: Vec::new() };
     result.captions = captions::explain(&scenario, &result, blamed);
     Some(result)

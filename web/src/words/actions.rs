@@ -3,6 +3,7 @@
 /// Labels and hints of actions.
 pub mod act {
     use quorumscope_core::machine::any::MachineKind;
+    use quorumscope_core::record::Names;
     use quorumscope_core::types::NodeId;
     use quorumscope_figure::shape::Selection;
     use quorumscope_lab::presentation::view_model;
@@ -25,9 +26,9 @@ pub mod act {
 
     /// The accessible name of the menu.
     #[must_use]
-    pub fn menu_label(subject: Selection) -> String {
+    pub fn menu_label(subject: Selection, names: &Names) -> String {
         match subject {
-            Selection::Node(node) => format!("Actions for {node}"),
+            Selection::Node(node) => format!("Actions for {node}", node = names.node(node)),
             Selection::Link(..) => "Actions for the link".into(),
             Selection::Message(..) => "Actions for the message".into(),
             Selection::Entry(..) | Selection::Client(_) | Selection::Record(_) => "Actions".into(),
@@ -39,17 +40,17 @@ pub mod act {
 
     /// Button that selects a message. `unlisted_count` further messages of its bundle have no button.
     #[must_use]
-    pub fn message_label(message: &MessageView, unlisted_count: usize) -> String {
-        let name = view_model::message_display(&message.content).name;
+    pub fn message_label(message: &MessageView, unlisted_count: usize, names: &Names) -> String {
+        let name = view_model::message_display(&message.content, names).name;
         let state = if message.held { ", held" } else { "" };
         let others = if unlisted_count > 0 { format!(" and {unlisted_count} more") } else { String::new() };
-        format!("{name}{others} {}→{}{state}", message.from, message.to)
+        format!("{name}{others} {}→{}{state}", names.given_or_id(message.from), names.given_or_id(message.to))
     }
 
     /// The label `text`, followed by one direction of a link.
     #[must_use]
-    pub fn link_action_label(text: &str, from: NodeId, to: NodeId) -> String {
-        format!("{text} {from}→{to}")
+    pub fn link_action_label(text: &str, from: NodeId, to: NodeId, names: &Names) -> String {
+        format!("{text} {}→{to}", names.node(from), to = names.node(to))
     }
 
     /// Button that crashes a node.
@@ -200,7 +201,7 @@ pub mod act {
 
     /// Names the selected node as the target of a proposal.
     #[must_use]
-    pub fn target_node_hint(node: NodeId) -> String {
-        format!("to the selected node, {node}")
+    pub fn target_node_hint(node: NodeId, names: &Names) -> String {
+        format!("to the selected node, {node}", node = names.node(node))
     }
 }

@@ -1,6 +1,6 @@
 //! The text of the attack menu, and of the choice of victims.
 
-use quorumscope_core::record::Endpoint;
+use quorumscope_core::record::{Endpoint, Names};
 use quorumscope_core::types::NodeId;
 use quorumscope_lab::adversary::Attack;
 use quorumscope_lab::presentation::view_model;
@@ -51,27 +51,23 @@ fn label(attack: Attack) -> &'static str {
 
 /// The button that starts `attack` together with `accomplices`, if there are any.
 #[must_use]
-pub fn label_with_accomplices(attack: Attack, accomplices: &[NodeId]) -> String {
+pub fn label_with_accomplices(attack: Attack, accomplices: &[NodeId], names: &Names) -> String {
     if accomplices.is_empty() {
         return label(attack).into();
     }
-    format!("{} with {}", label(attack), join_names(accomplices, ", "))
+    format!("{} with {}", label(attack), names.list(accomplices))
 }
 
 /// The button that makes a node ignore the requests of `client`.
 #[must_use]
-pub fn censor_label(client: Endpoint) -> String {
-    let name = if let Endpoint::Client(id) = client { view_model::client_name(id) } else { None };
-    match name {
-        Some(name) => format!("Ignore {name}"),
-        None => format!("Ignore {client}"),
-    }
+pub fn censor_label(client: Endpoint, names: &Names) -> String {
+    format!("Ignore {}", names.endpoint(client))
 }
 
 /// Asks for the victims of `draft`.
 #[must_use]
-pub fn victim_prompt(draft: &AttackDraft) -> String {
-    let attackers = join_names(&draft.attackers, " and ");
+pub fn victim_prompt(draft: &AttackDraft, names: &Names) -> String {
+    let attackers = join_names(draft.attackers.iter().map(|node| names.node(*node)), " and ");
     if draft.attack.splits_nodes() {
         format!("Select the nodes that get a different value from {attackers}.")
     } else {
@@ -81,11 +77,11 @@ pub fn victim_prompt(draft: &AttackDraft) -> String {
 
 /// The button that starts the attack of `draft`.
 #[must_use]
-pub fn confirm_label(draft: &AttackDraft) -> String {
+pub fn confirm_label(draft: &AttackDraft, names: &Names) -> String {
     let victims: Vec<NodeId> = draft.victims.iter().copied().collect();
     if victims.is_empty() {
         return "Select a node".into();
     }
     let verb = if draft.attack.splits_nodes() { "Lie to" } else { "Leave out" };
-    format!("{verb} {}", join_names(&victims, ", "))
+    format!("{verb} {}", names.list(&victims))
 }

@@ -93,7 +93,7 @@ pub mod share {
 
 /// Temporary notices.
 pub mod notice {
-    use quorumscope_core::record::Command;
+    use quorumscope_core::record::{Command, Names};
     use quorumscope_core::types::Time;
 
     /// The link was copied.
@@ -169,27 +169,27 @@ pub mod notice {
 
     /// A command was applied to a live cluster while the cursor is in the past.
     #[must_use]
-    pub fn command_applied_now(command: &Command, cursor_us: f64) -> String {
+    pub fn command_applied_now(command: &Command, cursor_us: f64, names: &Names) -> String {
         format!(
             "{} now; you are looking at {}.",
-            command_applied(command),
+            command_applied(command, names),
             crate::words::marks::format_micros(cursor_us)
         )
     }
 
     /// A command was applied to a live cluster while the view replays an earlier episode.
     #[must_use]
-    pub fn command_applied_during_replay(command: &Command) -> String {
-        format!("{}. You will see it after the slow motion.", command_applied(command))
+    pub fn command_applied_during_replay(command: &Command, names: &Names) -> String {
+        format!("{}. You will see it after the slow motion.", command_applied(command, names))
     }
 
-    fn command_applied(command: &Command) -> String {
+    fn command_applied(command: &Command, names: &Names) -> String {
         let (subject, predicate) = match command {
-            Command::Crash(node) => (node.to_string(), "was crashed"),
-            Command::Restart(node) => (node.to_string(), "was restarted"),
-            Command::Pause(node) => (node.to_string(), "was paused"),
-            Command::Resume(node) => (node.to_string(), "was resumed"),
-            Command::Timeout(node) => (node.to_string(), "was timed out"),
+            Command::Crash(node) => (names.node(*node), "was crashed"),
+            Command::Restart(node) => (names.node(*node), "was restarted"),
+            Command::Pause(node) => (names.node(*node), "was paused"),
+            Command::Resume(node) => (names.node(*node), "was resumed"),
+            Command::Timeout(node) => (names.node(*node), "was timed out"),
             Command::Propose { .. } => ("The cluster".into(), "received the request"),
             _ => ("The action".into(), "was applied"),
         };

@@ -1,5 +1,6 @@
 //! Text for the challenges, apart from the challenges' own texts.
 
+use quorumscope_core::record::Names;
 use quorumscope_core::types::NodeId;
 
 /// Accessible name of the challenge panel.
@@ -139,8 +140,9 @@ pub fn condition_broken(condition: &str) -> String {
 
 /// The reason why a move is rejected, as a sentence. A node's name keeps its lower case.
 #[must_use]
-pub fn move_rejected(reason: &str) -> String {
-    let starts_with_node = reason.split(' ').next().is_some_and(|word| word.parse::<NodeId>().is_ok());
+pub fn move_rejected(reason: &str, names: &Names) -> String {
+    let starts_with_node = reason.split(' ').next().is_some_and(|word| word.parse::<NodeId>().is_ok())
+        || names.all_given().any(|(_, name)| reason.starts_with(name));
     if starts_with_node { format!("{reason}.") } else { super::notice::with_fallback(reason, "").trim().into() }
 }
 
@@ -153,8 +155,8 @@ pub fn first_move_prompt(has_nodes: bool) -> String {
 
 /// Says that no move can select `node`.
 #[must_use]
-pub fn not_selectable(node: NodeId) -> String {
-    format!("No move in this challenge can select {node}.")
+pub fn not_selectable(node: NodeId, names: &Names) -> String {
+    format!("No move in this challenge can select {node}.", node = names.node(node))
 }
 
 /// The caption of the move with this number, from 1.

@@ -1,5 +1,6 @@
 //! Text for the node table and the event list.
 
+use quorumscope_core::record::Names;
 use quorumscope_core::types::NodeId;
 
 use crate::model::debugger::Column;
@@ -41,17 +42,17 @@ pub fn column_heading(column: Column, era: &str) -> String {
 
 /// Names the leader whose `nextIndex` and `matchIndex` the table shows.
 #[must_use]
-pub fn progress_owner_note(leader: Option<NodeId>) -> String {
+pub fn progress_owner_note(leader: Option<NodeId>, names: &Names) -> String {
     match leader {
-        Some(leader) => format!("nextIndex and matchIndex are kept by leader {leader}."),
+        Some(leader) => format!("nextIndex and matchIndex are kept by leader {leader}.", leader = names.node(leader)),
         None => "Only a leader keeps nextIndex and matchIndex.".into(),
     }
 }
 
 /// A message in the event list.
 #[must_use]
-pub fn message_summary(from: NodeId, to: NodeId, name: &str) -> String {
-    format!("{from} → {to}: {name}")
+pub fn message_summary(from: NodeId, to: NodeId, name: &str, names: &Names) -> String {
+    format!("{} → {to}: {name}", names.node(from), to = names.node(to))
 }
 
 /// The number of listed events, and which one is selected.

@@ -7,6 +7,7 @@ use quorumscope_core::protocols::hotstuff;
 use quorumscope_core::protocols::hybrid::rounds::event::LinkRejection;
 use quorumscope_core::protocols::paxos::Ballot;
 use quorumscope_core::protocols::pbft::{NewViewRejection, PrePrepareRejection};
+use quorumscope_core::record::Names;
 use quorumscope_core::types::{LogIndex, NodeId, Term};
 use quorumscope_figure::draw::failure::title;
 use quorumscope_lab::presentation::view_model::{self, EntryClass};
@@ -48,19 +49,21 @@ pub fn describe_all(failures: &[Failure]) -> String {
 #[must_use]
 pub fn entry_name(index: LogIndex, term: Term, entry: Option<&Entry>) -> String {
     match entry.map(Entry::borrowed) {
-        Some(entry) if view_model::entry_display(entry).class == EntryClass::Command => view_model::long_label(entry),
+        Some(entry) if view_model::entry_display(entry, Names::NONE).class == EntryClass::Command => {
+            view_model::long_label(entry, Names::NONE)
+        }
         Some(_) | None => format!("entry {} of term {}", index.0, term.0),
     }
 }
 
 /// Why a Raft voter, whose log ends with `last_entry`, rejected `candidate`.
 #[must_use]
-pub fn vote_rejection(reason: VoteRejection, candidate: NodeId, last_entry: &str) -> String {
+pub fn vote_rejection(reason: VoteRejection, candidate: NodeId, last_entry: &str, names: &Names) -> String {
     match reason {
-        VoteRejection::LogBehind => format!("{candidate} lacks {last_entry}"),
-        VoteRejection::StaleTerm => format!("{candidate}'s term was too old"),
-        VoteRejection::AlreadyVotedFor(other) => format!("already voted for {other}"),
-        VoteRejection::LeaderAlive(leader) => format!("{leader} seemed to be leading"),
+        VoteRejection::LogBehind => format!("{candidate} lacks {last_entry}", candidate = names.node(candidate)),
+        VoteRejection::StaleTerm => format!("{candidate}'s term was too old", candidate = names.node(candidate)),
+        VoteRejection::AlreadyVotedFor(other) => format!("already voted for {other}", other = names.node(other)),
+        VoteRejection::LeaderAlive(leader) => format!("{leader} seemed to be leading", leader = names.node(leader)),
         VoteRejection::StoreLost => "earlier votes are lost".into(),
         VoteRejection::JustRestarted => "only just restarted".into(),
         VoteRejection::DiskHangs => "the disk has stalled".into(),
@@ -69,8 +72,11 @@ pub fn vote_rejection(reason: VoteRejection, candidate: NodeId, last_entry: &str
 
 /// The predicate and the reason of Paxos acceptors that rejected a ballot.
 #[must_use]
-pub fn ballot_rejection(rejected: Ballot, promised: Ballot) -> [String; 2] {
-    [format!("rejected {rejected}"), format!("already promised {promised}")]
+pub fn ballot_rejection(rejected: Ballot, promised: Ballot, names: &Names) -> [String; 2] {
+    [
+        format!("rejected {rejected}", rejected = view_model::ballot_label(rejected, names)),
+        format!("already promised {promised}", promised = view_model::ballot_label(promised, names)),
+    ]
 }
 
 /// Why a PBFT replica rejected a pre-prepare.
@@ -130,6 +136,6 @@ pub fn request_uncommitted(request: &str) -> String {
 
 /// Why a node cannot forward a request.
 #[must_use]
-pub fn leader_unreachable(leader: NodeId) -> String {
-    format!("it cannot reach {leader}")
+pub fn leader_unreachable(leader: NodeId, names: &Names) -> String {
+    format!("it cannot reach {leader}", leader = names.node(leader))
 }

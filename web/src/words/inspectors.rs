@@ -86,7 +86,7 @@ pub mod inspect {
 
 /// Titles and formatted values of the inspector.
 pub mod inspector {
-    use quorumscope_core::record::{Endpoint, Progress, Timer};
+    use quorumscope_core::record::{Endpoint, Names, Progress, Timer};
     use quorumscope_core::types::{ClientId, LogIndex, NodeId, Time, TimeDelta};
     use quorumscope_lab::presentation::explanation::LeaderRounds;
 
@@ -117,8 +117,8 @@ pub mod inspector {
 
     /// A node's title.
     #[must_use]
-    pub fn node_title(node: NodeId) -> String {
-        format!("Node {node}")
+    pub fn node_title(node: NodeId, names: &Names) -> String {
+        format!("Node {node}", node = names.node(node))
     }
 
     /// Says when a node became Byzantine and when its current attacks began.
@@ -137,9 +137,9 @@ pub mod inspector {
 
     /// Lists the targets of a Byzantine node's attacks.
     #[must_use]
-    pub fn attack_targets(targets: &[Endpoint]) -> String {
-        let names = crate::words::join_names(targets, ", ");
-        if names.is_empty() { String::new() } else { format!("It targets {names}.") }
+    pub fn attack_targets(targets: &[Endpoint], names: &Names) -> String {
+        let list = crate::words::join_names(targets.iter().map(|target| names.given_or_id(*target)), ", ");
+        if list.is_empty() { String::new() } else { format!("It targets {list}.") }
     }
 
     /// A node's epoch.
@@ -156,20 +156,20 @@ pub mod inspector {
 
     /// A client's title.
     #[must_use]
-    pub fn client_title(client: ClientId) -> String {
-        format!("Client {client}")
+    pub fn client_title(client: ClientId, names: &Names) -> String {
+        format!("Client {client}", client = names.given_or_id(Endpoint::Client(client)))
     }
 
     /// An entry's title.
     #[must_use]
-    pub fn entry_title(index: LogIndex, node: NodeId) -> String {
-        format!("Entry {} of {node}", index.0)
+    pub fn entry_title(index: LogIndex, node: NodeId, names: &Names) -> String {
+        format!("Entry {} of {node}", index.0, node = names.node(node))
     }
 
     /// A link's title.
     #[must_use]
-    pub fn link_title(from: NodeId, to: NodeId) -> String {
-        format!("Link {from} → {to}")
+    pub fn link_title(from: NodeId, to: NodeId, names: &Names) -> String {
+        format!("Link {} → {to}", names.node(from), to = names.node(to))
     }
 
     /// A short summary of a log.
@@ -279,8 +279,12 @@ pub mod inspector {
 
     /// Warns that a live node has not reported for a while.
     #[must_use]
-    pub fn stale_node_warning(node: NodeId, since: Time) -> String {
-        format!("{node} last reported at {}. The values below may be stale.", format_time(since))
+    pub fn stale_node_warning(node: NodeId, since: Time, names: &Names) -> String {
+        format!(
+            "{node} last reported at {}. The values below may be stale.",
+            format_time(since),
+            node = names.node(node)
+        )
     }
 
     /// Formats a time in milliseconds, or in seconds from 10 s on.
@@ -292,7 +296,7 @@ pub mod inspector {
 
 /// Questions that the inspector answers.
 pub mod insight {
-    use quorumscope_core::record::Role;
+    use quorumscope_core::record::{Names, Role};
     use quorumscope_core::types::{LogIndex, NodeId};
     use quorumscope_lab::presentation::members::MemberStatus;
     use quorumscope_lab::presentation::view_model::{self, RingStyle};
@@ -309,6 +313,7 @@ pub mod insight {
         let Some(node_view) = view.nodes.get(&node) else { return String::new() };
         let display = view.role_display(node_view);
         let membership = view.member_status(node);
+        let node = view.names.node(node);
         let is_voter = matches!(membership, MemberStatus::Voter | MemberStatus::Joining | MemberStatus::Leaving);
         let is_former_or_standby = matches!(membership, MemberStatus::Standby | MemberStatus::Retired);
         if display.ring == RingStyle::Small && (is_voter || is_former_or_standby) {
@@ -331,7 +336,7 @@ pub mod insight {
     /// The question about the set of voters.
     #[must_use]
     pub fn voters_question(view: &View) -> String {
-        let names = crate::words::join_names(&view.voters, ", ");
+        let names = view.names.list(&view.voters);
         format!("Why do {names} vote?")
     }
 
@@ -343,13 +348,14 @@ pub mod insight {
 
     /// Explains a crash that the user caused.
     #[must_use]
-    pub fn crashed_by_user(node: NodeId) -> String {
-        format!("You crashed {node}. The data on its disk survives.")
+    pub fn crashed_by_user(node: NodeId, names: &Names) -> String {
+        format!("You crashed {node}. The data on its disk survives.", node = names.node(node))
     }
 }
 
 /// Text for the checks and the client operations.
 pub mod checks {
+    use quorumscope_core::record::Names;
     use quorumscope_core::types::{NodeId, TimeDelta};
 
     /// Shown for an expectation that is undecided at the cursor.
@@ -373,8 +379,14 @@ pub mod checks {
 
     /// Status of an operation that has too few matching replies to confirm its result.
     #[must_use]
-    pub fn unconfirmed_status(verdict: &str, replier: NodeId, equal_replies: u32, needed: u32) -> String {
-        format!("{verdict} · {replier}: {equal_replies} of {needed} equal replies")
+    pub fn unconfirmed_status(
+        verdict: &str,
+        replier: NodeId,
+        equal_replies: u32,
+        needed: u32,
+        names: &Names,
+    ) -> String {
+        format!("{verdict} · {replier}: {equal_replies} of {needed} equal replies", replier = names.node(replier))
     }
 
     /// An operation's outcome, and how long the client waited for it.

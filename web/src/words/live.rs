@@ -77,15 +77,15 @@ pub const START_WRITES: &str = "Start writes";
 
 /// States the real duration of a period that is shown in slow motion.
 #[must_use]
-pub fn real_duration(period: &SlowMotionPeriod, protocol: ProtocolName) -> String {
+pub fn real_duration(period: &SlowMotionPeriod, protocol: ProtocolName, names: &Names) -> String {
     /// A longer operation does not fit on a phone.
     const MAX_CHARS: usize = 24;
     let subject = match &period.kind {
         PeriodKind::LeaderChange(Some(leader)) if !matches!(protocol, ProtocolName::Pbft | ProtocolName::HotStuff) => {
-            format!("The election of {leader}")
+            format!("The election of {leader}", leader = names.node(*leader))
         }
         PeriodKind::LeaderChange(_) => "The view change".into(),
-        PeriodKind::Snapshot(node) => format!("The snapshot transfer to {node}"),
+        PeriodKind::Snapshot(node) => format!("The snapshot transfer to {node}", node = names.node(*node)),
         PeriodKind::Request(Some(operation)) if operation.to_string().chars().count() <= MAX_CHARS => {
             format!("“{operation}”")
         }

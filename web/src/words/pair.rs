@@ -1,11 +1,10 @@
 //! Text for the side-by-side comparison of two runs.
 
-use quorumscope_core::record::{ClientOperation, Verdict};
+use quorumscope_core::record::{ClientOperation, Names, Verdict};
 use quorumscope_core::rules::{Rule, RuleKind};
 use quorumscope_core::types::{ClientId, Time, TimeDelta};
 use quorumscope_lab::scenario::{ProtocolName, Step};
 
-use super::captions::client_name;
 use super::join_names;
 use super::marks::format_micros;
 use crate::model::pair::Side;
@@ -145,26 +144,32 @@ fn quoted(operation: &ClientOperation) -> String {
 
 /// A client accepts an outcome.
 #[must_use]
-pub fn client_accepted(client: ClientId, operation: &ClientOperation, verdict: Verdict, latency: TimeDelta) -> String {
+pub fn client_accepted(
+    client: ClientId,
+    operation: &ClientOperation,
+    verdict: Verdict,
+    latency: TimeDelta,
+    names: &Names,
+) -> String {
     let verb = match verdict {
         Verdict::Ok => "gets the result of",
         Verdict::Failed => "gets an error for",
         Verdict::Unknown => "stops waiting for",
         Verdict::Early => "gets an early response to",
     };
-    format!("{} {verb} {} after {}.", client_name(client), quoted(operation), format_micros(latency.0 as f64))
+    format!("{} {verb} {} after {}.", names.client(client), quoted(operation), format_micros(latency.0 as f64))
 }
 
 /// Describes a client that is still waiting for a response.
 #[must_use]
-pub fn client_waiting(client: ClientId, operation: &ClientOperation) -> String {
-    format!("{} is still waiting for the result of {}.", client_name(client), quoted(operation))
+pub fn client_waiting(client: ClientId, operation: &ClientOperation, names: &Names) -> String {
+    format!("{} is still waiting for the result of {}.", names.client(client), quoted(operation))
 }
 
 /// Describes a client that has no such request outstanding.
 #[must_use]
-pub fn request_not_sent(client: ClientId, operation: &ClientOperation) -> String {
-    format!("{} has no request {} in progress.", client_name(client), quoted(operation))
+pub fn request_not_sent(client: ClientId, operation: &ClientOperation, names: &Names) -> String {
+    format!("{} has no request {} in progress.", names.client(client), quoted(operation))
 }
 
 /// Formats a count with thousands separators.

@@ -1,7 +1,6 @@
 //! Text for the rule switches and the counterexample search.
 
 use quorumscope_core::rules::{Rule, RuleKind};
-use quorumscope_core::types::NodeId;
 use quorumscope_lab::check::property;
 use quorumscope_lab::scenario::ProtocolName;
 
@@ -157,7 +156,7 @@ pub const OTHER_RUNS: &str = "Other runs";
 /// Describes the violation in one sentence.
 #[must_use]
 pub fn violation_summary(counterexample: &Counterexample) -> String {
-    let node = counterexample.node.as_ref().map_or_else(|| "A node".into(), NodeId::to_string);
+    let node = counterexample.node.as_deref().unwrap_or("A node");
     let template = match counterexample.property.as_str() {
         property::ELECTION_SAFETY => "# wins a term that another node has also won.",
         property::LEADER_APPEND_ONLY => "# removes an entry from its own log while it is leader.",
@@ -181,7 +180,7 @@ pub fn violation_summary(counterexample: &Counterexample) -> String {
         }
         _ => "# fails a simulator check.",
     };
-    template.replace('#', &node)
+    template.replace('#', node)
 }
 
 /// Returns the checker's message as a sentence. Empty if there is none, or if [`violation_summary`] includes it.

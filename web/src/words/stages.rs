@@ -4,6 +4,7 @@
 pub mod stage {
     use std::collections::BTreeSet;
 
+    use quorumscope_core::record::Names;
     use quorumscope_core::types::NodeId;
 
     /// Accessible name of the legend.
@@ -27,12 +28,12 @@ pub mod stage {
 
     /// The button that splits the chosen nodes off.
     #[must_use]
-    pub fn partition_button_label(chosen: &BTreeSet<NodeId>) -> String {
+    pub fn partition_button_label(chosen: &BTreeSet<NodeId>, names: &Names) -> String {
         if chosen.is_empty() {
             return crate::words::act::APPLY_PARTITION.into();
         }
-        let names: Vec<String> = chosen.iter().map(ToString::to_string).collect();
-        format!("{} {}", crate::words::act::APPLY_PARTITION, names.join(", "))
+        let nodes: Vec<NodeId> = chosen.iter().copied().collect();
+        format!("{} {}", crate::words::act::APPLY_PARTITION, names.list(&nodes))
     }
 }
 

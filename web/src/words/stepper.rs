@@ -1,6 +1,7 @@
 //! Text for the protocol debugger. The wording of the rules is in each protocol's `paper.toml`.
 
 use quorumscope_core::protocol::RuleOutcome;
+use quorumscope_core::record::Names;
 use quorumscope_core::types::{NodeId, Time};
 use quorumscope_lab::presentation::paper::{PaperRule, PaperRuleKind};
 use quorumscope_lab::presentation::step::{RuleRow, SentMessage, Step};
@@ -85,12 +86,12 @@ pub fn moment_label(moment: Moment) -> &'static str {
 
 /// The heading of a step.
 #[must_use]
-pub fn step_title(node: NodeId, input: &str) -> String {
-    format!("{node} handles {input}")
+pub fn step_title(node: NodeId, input: &str, names: &Names) -> String {
+    format!("{node} handles {input}", node = names.node(node))
 }
 
 fn sender_suffix(step: &Step) -> String {
-    step.input.sender.map(|sender| format!(" from {sender}")).unwrap_or_default()
+    step.input.sender.map(|sender| format!(" from {}", step.names.given_or_id(sender))).unwrap_or_default()
 }
 
 /// The time of a step and the sender of its input.
@@ -113,13 +114,13 @@ pub fn step_ahead_note(can_intervene: bool) -> &'static str {
 #[must_use]
 pub fn step_caption(step: &Step, moment: Moment) -> String {
     let verb = if moment == Moment::Before { "is about to handle" } else { "has handled" };
-    format!("{} {verb} {}{}.", step.node, step.input.name, sender_suffix(step))
+    format!("{} {verb} {}{}.", step.names.node(step.node), step.input.name, sender_suffix(step))
 }
 
 /// The label of the checkbox that keeps stepping at one node.
 #[must_use]
-pub fn same_node_label(node: NodeId) -> String {
-    format!("Only {node}")
+pub fn same_node_label(node: NodeId, names: &Names) -> String {
+    format!("Only {node}", node = names.node(node))
 }
 
 /// A rule's title, after its number in the paper.
@@ -206,7 +207,7 @@ pub fn omitted_evaluations(step: &Step) -> String {
 
 /// The button that goes to the handling of a sent message.
 #[must_use]
-pub fn follow_message_label(message: &SentMessage) -> String {
+pub fn follow_message_label(message: &SentMessage, names: &Names) -> String {
     let wait = message.after_write.map(|write| format!(" (leaves once write {write} is on disk)")).unwrap_or_default();
-    format!("Follow “{}” to {}{wait}", message.name, message.to)
+    format!("Follow “{}” to {}{wait}", message.name, names.node(message.to))
 }

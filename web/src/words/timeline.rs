@@ -30,6 +30,7 @@ pub mod time {
 
 /// The timeline's texts.
 pub mod marks {
+    use quorumscope_core::record::Names;
     use quorumscope_core::types::Term;
     use quorumscope_lab::presentation::timeline::TermBand;
     use quorumscope_lab::presentation::view_model;
@@ -55,9 +56,9 @@ pub mod marks {
 
     /// The label of a term's band. Paxos may have no leader, so its label says that the ballot's owner proposes.
     #[must_use]
-    pub fn band_label(protocol: ProtocolName, band: &TermBand) -> String {
+    pub fn band_label(protocol: ProtocolName, band: &TermBand, names: &Names) -> String {
         let verb = if protocol == ProtocolName::Paxos { "proposes" } else { "leads" };
-        format!("{} · {} {verb}", view_model::term_label(protocol, band.epoch, band.term), band.leader)
+        format!("{} · {} {verb}", view_model::term_label(protocol, band.epoch, band.term), names.node(band.leader))
     }
 
     /// The label of a narrow band: only the term number.

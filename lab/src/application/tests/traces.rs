@@ -3,7 +3,7 @@
 use core::panic::AssertUnwindSafe;
 
 use quorumscope_core::entry::Entry;
-use quorumscope_core::record::{Body, Record, Verdict};
+use quorumscope_core::record::{Body, Names, Record, Verdict};
 
 use super::banks::{Bank, ClockInState, Panicking, SECOND_NS};
 use super::{assert_fails, bank_test};
@@ -48,7 +48,8 @@ fn trace_shows_commands_outputs_and_violation() {
 
         // Log entries show the commands' `Debug` text.
         let entries: Vec<&Entry> = view.nodes.values().flat_map(|node| &node.log).map(|entry| &**entry).collect();
-        let texts: Vec<String> = entries.iter().map(|entry| view_model::entry_display(entry.borrowed()).text).collect();
+        let texts: Vec<String> =
+            entries.iter().map(|entry| view_model::entry_display(entry.borrowed(), Names::NONE).text).collect();
         assert!(texts.iter().any(|text| text.starts_with("Deposit { account: ")), "{texts:?}");
         assert!(!texts.iter().any(|text| text.contains("not a known operation")), "{texts:?}");
 
@@ -64,7 +65,7 @@ fn trace_shows_commands_outputs_and_violation() {
         }
         for message in view.messages.values() {
             if let Content::Response { outcome, .. } = &message.content {
-                let display = view_model::outcome_display(outcome);
+                let display = view_model::outcome_display(outcome, Names::NONE);
                 assert!(display.glyph != Glyph::Plus || display.text.parse::<u64>().is_ok(), "{display:?}");
             }
         }
@@ -76,8 +77,13 @@ fn trace_shows_commands_outputs_and_violation() {
         // The violation is the last record, and has an explanation.
         let last = records.last().unwrap();
         assert!(matches!(last.body, Body::Violated { .. }));
-        let chain =
-            explanation::causal_chain(last.id, protocol, |id| records.iter().find(|record| record.id == id)).unwrap();
+        let chain = explanation::causal_chain(
+            last.id,
+            protocol,
+            |id| records.iter().find(|record| record.id == id),
+            Names::NONE,
+        )
+        .unwrap();
         assert!(chain.links[0].explanation.sentence.contains("too rich"), "{:?}", chain.links[0].explanation);
     }
 }

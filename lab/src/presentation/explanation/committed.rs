@@ -50,7 +50,7 @@ pub fn explain_commit<'a>(
 ) -> Option<Explanation> {
     let holder = view.nodes.get(&node)?;
     let protocol = view.presentation();
-    let out = &mut Description::with_text(node);
+    let out = &mut Description::with_text(node, &view.names);
     bind!(out, index, base = holder.base.index, last = holder.last_index(), commit = holder.known_commit());
 
     if index <= holder.base.index && index > LogIndex::ZERO {

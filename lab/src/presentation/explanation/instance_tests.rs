@@ -3,6 +3,7 @@
 //! The terms in entries and statuses count across the hybrid's instances: after a switch they exceed all terms of the
 //! first instance. Texts must show the term within its instance.
 
+use quorumscope_core::record::Names;
 use quorumscope_core::types::Term;
 
 use super::{committed, explain};
@@ -31,9 +32,9 @@ fn hybrid_texts_never_show_raw_terms() {
     // Check the texts of every record.
     let mut checked_texts = 0;
     for record in (0..timeline.len()).filter_map(|position| timeline.record(position)) {
-        let explanation = explain(record, ProtocolName::Hybrid, lookup);
+        let explanation = explain(record, ProtocolName::Hybrid, lookup, Names::NONE);
         let values = explanation.values.iter().map(|(_, value)| value.as_str());
-        let line = narrate::event_line(record, ProtocolName::Hybrid, lookup);
+        let line = narrate::event_line(record, ProtocolName::Hybrid, lookup, Names::NONE);
         let lines = line.iter().map(|line| line.text.as_str());
         for text in values.chain(lines).chain([explanation.sentence.as_str()]) {
             assert!(!contains_raw_term(text), "{text}");

@@ -3,7 +3,7 @@
 //! The explanation has three parts: what happened to the old leader, how the new one reacted, and how it won. All three
 //! are derived from the records between the two leaders, using the `Succession` that `describe` assigns to each event.
 
-use quorumscope_core::record::{Body, Endpoint, Record};
+use quorumscope_core::record::{Body, Endpoint, Names, Record};
 use quorumscope_core::types::{NodeId, RecordId, Time, TimeDelta};
 
 use super::{CausalLink, Explanation, causal_chain, explain};
@@ -11,7 +11,7 @@ use crate::presentation::circumstances::is_manual_timeout;
 use crate::presentation::describe::{Description, Succession};
 use crate::presentation::record::{describe, is_lost_contact, is_restatement};
 use crate::protocols::ProtocolName;
-use crate::text::text;
+use crate::text::named_text;
 
 /// How far before the last contact to search for the old leader's failure.
 const MAX_FLIGHT_TIME: TimeDelta = TimeDelta(1_000_000);
@@ -61,6 +61,7 @@ pub fn explain_leader_change<'a>(
     protocol: ProtocolName,
     old_leader: NodeId,
     new_leader: NodeId,
+    names: &Names,
 ) -> Option<LeaderChange> {
     let mut transition = LeaderTransition::default();
     for record in newest_first {
@@ -83,16 +84,18 @@ pub fn explain_leader_change<'a>(
     let campaign_step = transition.campaign.and_then(|campaign| lookup(campaign.cause?));
     transition.is_timer_forced = campaign_step.is_some_and(|step| is_manual_timeout(step, &lookup));
     let wants_text = true;
-    let takeover_description = describe(takeover, protocol.presentation(), &lookup, wants_text);
+    let takeover_description = describe(takeover, protocol.presentation(), &lookup, wants_text, names);
     let Explanation { sentence, principle, rules, paper, .. } = takeover_description.to_explanation();
     let explanation = if let Some(Succession::Elected(template)) = takeover_description.succession {
-        let sentence =
-            [transition.describe_election(old_leader, new_leader, protocol), takeover_description.fill(template)]
-                .join(" ");
+        let sentence = [
+            transition.describe_election(old_leader, new_leader, protocol, names),
+            takeover_description.fill(template),
+        ]
+        .join(" ");
         Explanation { sentence, principle, rules, paper, ..Explanation::default() }
     } else {
-        let fate = transition.old_leader_fate.map(|fate| text!(fate, before = old_leader) + ".");
-        let abandonment = transition.campaign.map(|campaign| explain(campaign, protocol, &lookup).sentence);
+        let fate = transition.old_leader_fate.map(|fate| named_text!(names, fate, before = old_leader) + ".");
+        let abandonment = transition.campaign.map(|campaign| explain(campaign, protocol, &lookup, names).sentence);
         let sentences: Vec<String> = [fate, abandonment, Some(sentence)].into_iter().flatten().collect();
         Explanation { sentence: sentences.join(" "), ..takeover_description.to_explanation() }
     };
@@ -100,14 +103,15 @@ pub fn explain_leader_change<'a>(
     // Stop the causal chain at the election timer. Its own causes are a long series of heartbeats.
     let is_timer =
         |link: &CausalLink| lookup(link.id).is_some_and(|record| matches!(record.body, Body::DeadlineReached));
-    let campaign_links = causal_chain(takeover.id, protocol, &lookup).map(|chain| chain.links).unwrap_or_default();
+    let campaign_links =
+        causal_chain(takeover.id, protocol, &lookup, names).map(|chain| chain.links).unwrap_or_default();
     let step_count = campaign_links.iter().position(is_timer).unwrap_or(MAX_CAMPAIGN_STEPS).min(MAX_CAMPAIGN_STEPS);
     let mut causes: Vec<CausalLink> = campaign_links.into_iter().skip(1).take(step_count).collect();
 
     // Insert the other findings in the order of time.
     for record in transition.campaign.into_iter().chain(transition.fault_records).chain(transition.last_contact) {
         let index = causes.iter().position(|link| link.at < record.at).unwrap_or(causes.len());
-        let explanation = explain(record, protocol, &lookup);
+        let explanation = explain(record, protocol, &lookup, names);
         causes.insert(index, CausalLink { id: record.id, at: record.at, node: record.node, explanation });
     }
     Some(LeaderChange { at: takeover.at, explanation, causes })
@@ -171,7 +175,13 @@ impl<'a> LeaderTransition<'a> {
     }
 
     /// Describes why the new leader began its campaign.
-    fn describe_election(&self, old_leader: NodeId, new_leader: NodeId, protocol: ProtocolName) -> String {
+    fn describe_election(
+        &self,
+        old_leader: NodeId,
+        new_leader: NodeId,
+        protocol: ProtocolName,
+        names: &Names,
+    ) -> String {
         let silence = match (self.campaign, self.last_contact) {
             // Round down to whole milliseconds.
             (Some(campaign), Some(contact)) => Some(TimeDelta((campaign.at - contact.at).0 / 1_000 * 1_000)),
@@ -191,8 +201,9 @@ impl<'a> LeaderTransition<'a> {
             (None, Some(_)) => "{now} heard nothing from {before} for {silence} and {campaigned}.",
             (None, None) => "{now}'s timer expired and it {campaigned}.",
         };
-        let fate = fate.map(|fate| text!(fate, before = old_leader, now = new_leader));
-        text!(
+        let fate = fate.map(|fate| named_text!(names, fate, before = old_leader, now = new_leader));
+        named_text!(
+            names,
             template,
             fate,
             before = old_leader,

@@ -3,6 +3,7 @@
 use super::*;
 use crate::scenario::{Run, Scenario};
 use crate::view::View;
+use quorumscope_core::record::Names;
 
 /// Explains why `old_leader` no longer leads at the end of a scenario.
 fn leader_change_sentence(scenario: &str, old_leader: NodeId) -> String {
@@ -16,7 +17,7 @@ fn leader_change_at_end(scenario: &str, old_leader: NodeId) -> LeaderChange {
     let view: View = run.simulation().view();
     let new_leader = view.leader().expect("there is a leader");
     let lookup = |id| records.iter().find(|record| record.id == id);
-    explain_leader_change(records.iter().rev(), lookup, view.protocol_name(), old_leader, new_leader)
+    explain_leader_change(records.iter().rev(), lookup, view.protocol_name(), old_leader, new_leader, Names::NONE)
         .expect("the leader has changed")
 }
 

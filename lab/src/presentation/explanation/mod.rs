@@ -6,7 +6,7 @@
 //! questions about a node or an entry. A closure looks up records, so the source can be a timeline, a live cluster or a
 //! file.
 
-use quorumscope_core::record::{Body, Record};
+use quorumscope_core::record::{Body, Names, Record};
 use quorumscope_core::types::{NodeId, RecordId, Time};
 
 use crate::protocols::ProtocolName;
@@ -104,9 +104,10 @@ pub fn explain<'a>(
     record: &Record,
     protocol: ProtocolName,
     lookup: impl Fn(RecordId) -> Option<&'a Record>,
+    names: &Names,
 ) -> Explanation {
     let wants_text = true;
-    super::record::describe(record, protocol.presentation(), &lookup, wants_text).to_explanation()
+    super::record::describe(record, protocol.presentation(), &lookup, wants_text, names).to_explanation()
 }
 
 /// The sentence of [`explain`], in which a record's client has the name that the picture shows.
@@ -115,16 +116,17 @@ pub fn sentence_with_client_name<'a>(
     record: &Record,
     protocol: ProtocolName,
     lookup: impl Fn(RecordId) -> Option<&'a Record>,
+    names: &Names,
 ) -> String {
     let wants_text = true;
-    let mut description = super::record::describe(record, protocol.presentation(), &lookup, wants_text);
+    let mut description = super::record::describe(record, protocol.presentation(), &lookup, wants_text, names);
     if let Body::RequestSent { client, .. }
     | Body::Proposed { client, .. }
     | Body::ResponseSent { client, .. }
     | Body::ReplyReceived { client, .. }
     | Body::RequestCompleted { client, .. }
     | Body::EarlyAckResolved { client, .. } = record.body
-        && let Some(name) = super::view_model::client_name(client)
+        && let Some(name) = names.client_name(client)
     {
         description.rebind("client", name);
     }
@@ -137,11 +139,12 @@ pub fn causal_chain<'a>(
     id: RecordId,
     protocol: ProtocolName,
     lookup: impl Fn(RecordId) -> Option<&'a Record>,
+    names: &Names,
 ) -> Option<CausalChain> {
     let mut record = lookup(id)?;
     let mut links = Vec::new();
     loop {
-        let explanation = explain(record, protocol, &lookup);
+        let explanation = explain(record, protocol, &lookup, names);
         links.push(CausalLink { id: record.id, at: record.at, node: record.node, explanation });
         let Some(cause) = record.cause else { return Some(CausalChain { links, origin: ChainEnd::Origin }) };
         if links.len() >= MAX_CHAIN_LINKS {
@@ -202,7 +205,8 @@ mod tests {
     #[test]
     fn chain_follows_causes_to_origin() {
         let records = rejected_vote_records();
-        let chain = causal_chain(records[3].id, ProtocolName::Raft, lookup_in(&records)).expect("the record is there");
+        let chain = causal_chain(records[3].id, ProtocolName::Raft, lookup_in(&records), Names::NONE)
+            .expect("the record is there");
         assert_eq!(chain.origin, ChainEnd::Origin);
         let sentences: Vec<_> = chain.links.iter().map(|link| link.explanation.sentence.as_str()).collect();
         assert_eq!(
@@ -221,15 +225,20 @@ mod tests {
     #[test]
     fn chain_reports_missing_records() {
         let records = rejected_vote_records();
-        let partial_chain =
-            causal_chain(records[3].id, ProtocolName::Raft, lookup_in(&records[2..])).expect("the record is there");
+        let partial_chain = causal_chain(records[3].id, ProtocolName::Raft, lookup_in(&records[2..]), Names::NONE)
+            .expect("the record is there");
         assert_eq!(partial_chain.origin, ChainEnd::Missing(records[1].id));
         assert_eq!(
             partial_chain.links[1].explanation.sentence,
             "A message reached n4; its send record is missing from this trace."
         );
         assert_eq!(
-            causal_chain(RecordId { origin: NodeId(9), sequence: 1 }, ProtocolName::Raft, lookup_in(&records)),
+            causal_chain(
+                RecordId { origin: NodeId(9), sequence: 1 },
+                ProtocolName::Raft,
+                lookup_in(&records),
+                Names::NONE
+            ),
             None
         );
     }
@@ -238,7 +247,8 @@ mod tests {
     fn cyclic_chain_stops_at_max_links() {
         let records =
             [new_record(1, Some(2), NodeId(1), Body::Paused), new_record(2, Some(1), NodeId(1), Body::Resumed)];
-        let chain = causal_chain(records[0].id, ProtocolName::Raft, lookup_in(&records)).expect("the record is there");
+        let chain = causal_chain(records[0].id, ProtocolName::Raft, lookup_in(&records), Names::NONE)
+            .expect("the record is there");
         assert_eq!((chain.links.len(), chain.origin), (MAX_CHAIN_LINKS, ChainEnd::TooLong(records[0].id)));
     }
 
@@ -246,7 +256,7 @@ mod tests {
     fn every_record_kind_has_complete_sentence() {
         let records = crate::trace::tests::records();
         for record in &records {
-            let sentence = explain(record, ProtocolName::Raft, lookup_in(&records)).sentence;
+            let sentence = explain(record, ProtocolName::Raft, lookup_in(&records), Names::NONE).sentence;
             assert!(!sentence.is_empty() && !sentence.contains(['{', '}']), "{:?}: {sentence}", record.body);
         }
     }

@@ -39,11 +39,11 @@ pub fn explain_role<'a>(
     }?;
 
     let explanation = match &record.body {
-        Body::Began(began) => bind!(Description::with_text(node), voters = began.voters)
+        Body::Began(began) => bind!(Description::with_text(node, &view.names), voters = began.voters)
             .set_sentence("{node} is on standby: the initial voters are {voters}.")
             .set_rationale(OPERATOR)
             .to_explanation(),
-        _ => explain(record, view.protocol_name(), lookup),
+        _ => explain(record, view.protocol_name(), lookup, &view.names),
     };
     Some(ExplainedRecord { record: record.id, explanation })
 }

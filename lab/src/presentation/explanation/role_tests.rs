@@ -7,7 +7,7 @@ use quorumscope_core::event::{Event, FollowerReason};
 use quorumscope_core::membership::Membership;
 use quorumscope_core::protocols::hybrid::Phase;
 use quorumscope_core::protocols::raft;
-use quorumscope_core::record::Detail;
+use quorumscope_core::record::{Detail, Names};
 use quorumscope_core::snapshot::SnapshotMeta;
 use quorumscope_core::types::{Digest, LogIndex, MonoTime, Term, Time, WallTime};
 
@@ -299,7 +299,7 @@ fn restart_explanation_is_protocol_specific() {
     };
     let record = new_record(1, NodeId(1), started);
     let rationale_of = |protocol| {
-        let explanation = explain(&record, protocol, |_| None);
+        let explanation = explain(&record, protocol, |_| None, Names::NONE);
         assert_eq!(explanation.sentence, "n1 restarted from the state on its disk.");
         assert!(
             explanation.rules.iter().all(|rule| rule.starts_with(protocol.name())) && !explanation.rules.is_empty()
@@ -327,10 +327,10 @@ fn view_based_protocols_never_say_term() {
         let by_id: BTreeMap<RecordId, &Record> = records.iter().map(|record| (record.id, record)).collect();
         let lookup = |id| by_id.get(&id).copied();
         for record in &records {
-            let line = crate::presentation::narrate::event_line(record, view.protocol_name(), lookup)
+            let line = crate::presentation::narrate::event_line(record, view.protocol_name(), lookup, Names::NONE)
                 .map(|line| line.text)
                 .unwrap_or_default();
-            for text in [explain(record, view.protocol_name(), lookup).sentence, line] {
+            for text in [explain(record, view.protocol_name(), lookup, Names::NONE).sentence, line] {
                 assert!(!text.contains(" term "), "{text}");
             }
         }
@@ -345,7 +345,7 @@ fn byzantine_explanations_never_cite_raft() {
         let by_id: BTreeMap<RecordId, &Record> = records.iter().map(|record| (record.id, record)).collect();
         let lookup = |id| by_id.get(&id).copied();
         for record in &records {
-            let explanation = explain(record, view.protocol_name(), lookup);
+            let explanation = explain(record, view.protocol_name(), lookup, Names::NONE);
             assert!(!explanation.paper.contains("Raft"), "{}: {}", explanation.sentence, explanation.paper);
             assert!(
                 explanation.rules.iter().all(|rule| !rule.starts_with("raft.")),

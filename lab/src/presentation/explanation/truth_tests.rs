@@ -7,7 +7,7 @@ use quorumscope_core::event::Event;
 use quorumscope_core::protocol::{Operand, RuleOutcome};
 use quorumscope_core::protocols::pbft;
 use quorumscope_core::quorum::byzantine_quorum;
-use quorumscope_core::record::{Body, NodeState, NodeStatus, Record};
+use quorumscope_core::record::{Body, Names, NodeState, NodeStatus, Record};
 use quorumscope_core::rules::Rule;
 use quorumscope_core::types::{LogIndex, NodeId, Time};
 use quorumscope_testing::sweep;
@@ -45,7 +45,7 @@ impl Recording {
     }
 
     fn explain(&self, record: &Record) -> Explanation {
-        explain(record, self.timeline.protocol(), |id| self.timeline.record(self.timeline.find(id)?))
+        explain(record, self.timeline.protocol(), |id| self.timeline.record(self.timeline.find(id)?), Names::NONE)
     }
 
     fn final_view(&mut self) -> View {

@@ -12,7 +12,7 @@ use super::wording::{self, Phrase};
 use super::{Narrator, before, latest_transfer_step, newest_first, records, values};
 use crate::presentation::view_model::{self, ConflictSide};
 use crate::protocols::ProtocolName;
-use crate::text::{Count, TemplateValue as _, substitute, text};
+use crate::text::{Count, PlainValue as _, substitute, text};
 use crate::view::{Liveness, View};
 
 /// The facts about a run that its records do not contain.

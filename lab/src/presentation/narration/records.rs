@@ -9,7 +9,7 @@ use quorumscope_core::protocols::hybrid::{self, rounds};
 use quorumscope_core::protocols::paxos::{self, StepDownReason, ValueOrigin};
 use quorumscope_core::protocols::pbft;
 use quorumscope_core::protocols::raft::{self, FollowerReason};
-use quorumscope_core::record::{AnyHard, AnyMessage, Body, Endpoint, OperationResult, Record, Role, Verdict};
+use quorumscope_core::record::{AnyHard, AnyMessage, Body, Endpoint, Names, OperationResult, Record, Role, Verdict};
 use quorumscope_core::replica::{Checkpoint, KernelEvent, epoch, evidence};
 use quorumscope_core::types::{ClientId, LogIndex, NodeId, RequestNumber, Term};
 
@@ -238,16 +238,19 @@ fn observe_raft(event: &raft::Event, step: Observation, id: NodeId, view: &View)
             };
             step.with_kind(Kind::SteppedDown).in_term(node.status.term).with_label(reason)
         }
-        Event::LogTruncated { from, leader, .. } => {
-            with_lost_entry(step.with_kind(Kind::EntriesRemoved).numbered(from.0).with_peer(*leader), node, *from)
-        }
+        Event::LogTruncated { from, leader, .. } => with_lost_entry(
+            step.with_kind(Kind::EntriesRemoved).numbered(from.0).with_peer(*leader),
+            node,
+            *from,
+            &view.names,
+        ),
 
         Event::LogCompacted { snapshot, .. } => step.with_kind(Kind::Compacted).numbered(snapshot.0),
         Event::SnapshotAccepted { leader, last: (index, _), .. } => {
             let installed = step.with_kind(Kind::SnapshotInstalled).numbered(index.0).with_peer(*leader);
             let is_superseded = |index, term| view.decided.get(&index).is_some_and(|decided| *decided != term);
             match node.log.iter().find(|entry| is_superseded(entry.index, entry.term)) {
-                Some(entry) => with_lost_entry(installed, node, entry.index),
+                Some(entry) => with_lost_entry(installed, node, entry.index, &view.names),
                 None => installed,
             }
         }
@@ -256,9 +259,9 @@ fn observe_raft(event: &raft::Event, step: Observation, id: NodeId, view: &View)
 }
 
 /// Adds the label and the term of the entry at `index`, which `node` is about to lose.
-fn with_lost_entry(observation: Observation, node: &NodeView, index: LogIndex) -> Observation {
+fn with_lost_entry(observation: Observation, node: &NodeView, index: LogIndex, names: &Names) -> Observation {
     let Some(entry) = node.entry(index) else { return observation };
-    let label = long_label(entry.borrowed());
+    let label = long_label(entry.borrowed(), names);
     // An entry of a scenario's initial log has no label.
     if label.is_empty() { observation } else { observation.in_term(entry.term).with_label(&label) }
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use quorumscope_core::record::{Detail, Endpoint};
+use quorumscope_core::record::{Detail, Endpoint, Names};
 use quorumscope_core::types::{LogIndex, TimeDelta};
 
 use super::*;
@@ -80,7 +80,7 @@ fn full_text(caption: &Caption) -> String {
 fn holds(view: &View, node: &NodeView, label: &str) -> bool {
     let accepted = (view.presentation().accepted_entries)(node);
     let mut entries = node.log.iter().map(|entry| &**entry).chain(&accepted);
-    entries.any(|entry| label.starts_with(&long_label(entry.borrowed())))
+    entries.any(|entry| label.starts_with(&long_label(entry.borrowed(), Names::NONE)))
 }
 
 /// Whether `nodes` are a quorum for `actor`.
@@ -377,7 +377,7 @@ fn check_transfers(run: &AuditedRun, narrated: &mut NarratedRun, coverage: &mut 
     let mut snapshots = BTreeMap::new();
     for (record_position, record) in (0..).zip(&run.records) {
         let Body::Sent { to, message, .. } = &record.body else { continue };
-        let Some(digest) = peer_message_display(message).snapshot else { continue };
+        let Some(digest) = peer_message_display(message, Names::NONE).snapshot else { continue };
         let position = narrated.event_end(record_position + 1);
         let caption = narrated.caption_at(position);
         let view = narrated.timeline.view_at(position);

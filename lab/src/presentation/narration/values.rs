@@ -3,7 +3,7 @@
 use quorumscope_core::crypto::Hash256;
 use quorumscope_core::entry::EntryRef;
 use quorumscope_core::protocols::pbft;
-use quorumscope_core::record::AnyHard;
+use quorumscope_core::record::{AnyHard, Names};
 use quorumscope_core::replica::Batch;
 use quorumscope_core::types::{LogIndex, NodeId, Term};
 
@@ -16,19 +16,20 @@ use crate::view::{Liveness, NodeView, View};
 /// client's command.
 pub(super) fn request_label(view: &View, slot: Slot) -> Option<String> {
     let Some(hash) = slot.hash else {
-        return command_label(view.nodes.values().find_map(|node| stored_entry(node, slot))?);
+        return command_label(view.nodes.values().find_map(|node| stored_entry(node, slot))?, &view.names);
     };
     let batch = find_batch(view, slot.number, hash)?;
-    let mut label = batch.entries(LogIndex::ZERO, Term(0)).iter().find_map(command_label)?;
+    let mut label =
+        batch.entries(LogIndex::ZERO, Term(0)).iter().find_map(|entry| command_label(entry, &view.names))?;
     if let Some(rival) = view.rival_batch(batch) {
-        label = distinct_request(batch, rival, LONG_LABEL_CHARS)?.label;
+        label = distinct_request(batch, rival, LONG_LABEL_CHARS, &view.names)?.label;
     }
     Some(if batch.len() > 1 { text!("{label} and {more} more", label, more = batch.len() - 1) } else { label })
 }
 
-fn command_label(entry: EntryRef<'_>) -> Option<String> {
+fn command_label(entry: EntryRef<'_>, names: &Names) -> Option<String> {
     let is_command = ShownValue::from_entry(entry).client.is_some();
-    if is_command { Some(long_label(entry)) } else { None }
+    if is_command { Some(long_label(entry, names)) } else { None }
 }
 
 /// The batch with this digest, from any node that stores it.

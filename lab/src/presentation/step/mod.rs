@@ -9,7 +9,7 @@ mod rules;
 #[cfg(test)]
 mod tests;
 
-use quorumscope_core::record::{Body, Endpoint, Record};
+use quorumscope_core::record::{Body, Endpoint, Names, Record};
 use quorumscope_core::types::{NodeId, RecordId, Time};
 
 use super::circumstances::is_manual_timeout;
@@ -36,6 +36,8 @@ pub struct Step {
     pub at: Time,
     /// The node.
     pub node: NodeId,
+    /// The names of the run's nodes and clients.
+    pub names: Names,
     /// Whether the node is Byzantine, so that its messages need not follow from its rules.
     pub is_byzantine: bool,
     /// Whether the input is a timer that was fired manually.
@@ -114,6 +116,7 @@ impl Step {
             after: position + 1,
             at: first_record.at,
             node,
+            names: timeline.names().clone(),
             is_byzantine: false,
             is_manual_timeout: is_manual_timeout(&first_record, &|id| find_record(timeline, id)),
             byzantine_voter_count: None,
@@ -170,13 +173,14 @@ impl Step {
                 continue;
             }
 
-            let sentence = || explain(record, timeline.protocol(), |id| find_record(timeline, id)).sentence;
+            let sentence =
+                || explain(record, timeline.protocol(), |id| find_record(timeline, id), timeline.names()).sentence;
             if let Body::Sent { to, message, after } = &record.body {
                 let after_write = after.map(|write_id| write_id.sequence);
                 self.sent.push(SentMessage {
                     id: record.id,
                     to: *to,
-                    name: view_model::peer_message_display(message).name,
+                    name: view_model::peer_message_display(message, timeline.names()).name,
                     after_write,
                 });
             } else if matches!(record.body, Body::Event(_) | Body::Halted { .. } | Body::Violated { .. }) {
@@ -200,7 +204,7 @@ impl StepInput {
             && let Some(sent) = find_record(timeline, id)
         {
             if let Body::Sent { message, .. } = &sent.body {
-                let display = view_model::peer_message_display(message);
+                let display = view_model::peer_message_display(message, timeline.names());
                 let sender = sent.node.map(Endpoint::Node);
                 let is_reply = matches!(display.glyph, Some(Glyph::Plus | Glyph::Minus));
                 let name = if is_reply { text!("the reply “{name}”", name = display.name) } else { display.name };

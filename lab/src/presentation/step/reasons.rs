@@ -9,7 +9,7 @@ use super::{Step, StepInput};
 use crate::presentation::explanation::premises::qualify;
 use crate::presentation::paper::PaperRule;
 use crate::presentation::timeline::Timeline;
-use crate::text::text;
+use crate::text::{TemplateValue as _, text};
 use crate::view::View;
 
 /// The operand of the rules that count Byzantine replicas.
@@ -44,7 +44,8 @@ pub fn describe_waived_rule(timeline: &Timeline, first_record: &Record, switch: 
             && !rule.waived_template.is_empty()
         {
             let sender = StepInput::from_first_record(timeline, first_record).sender;
-            return Some(text!(&rule.fill(&rule.waived_template, evaluation, timeline.end_view()), node, sender));
+            let ends = [("node", node.format(timeline.names())), ("sender", sender.format(timeline.names()))];
+            return Some(rule.fill(&rule.waived_template, evaluation, timeline.end_view(), &ends));
         }
     }
     None

@@ -4,11 +4,12 @@
 //! such position, where the histories diverge.
 
 use quorumscope_core::entry::EntryRef;
+use quorumscope_core::record::Names;
 use quorumscope_core::types::{LogIndex, NodeId};
 
 use super::entries::entry_display;
 use super::labels::{LONG_LABEL_CHARS, RequestIdentity, SHORT_LABEL_CHARS, label_among};
-use crate::text::text;
+use crate::text::{named_text, text};
 use crate::view::{NodeView, View};
 
 /// A log index at which honest nodes have committed different entries.
@@ -64,9 +65,9 @@ pub fn first_conflict(view: &View) -> Option<Conflict> {
         if entries.windows(2).all(|pair| pair[0] == pair[1]) {
             continue;
         }
-        let sides = group_by_request(&holders, &entries);
+        let sides = group_by_request(&holders, &entries, &view.names);
         if sides.len() > 1 {
-            return Some(describe_conflict(index, sides));
+            return Some(describe_conflict(index, sides, &view.names));
         }
         if time_conflict.is_none() {
             time_conflict = Some(Conflict {
@@ -83,7 +84,7 @@ pub fn first_conflict(view: &View) -> Option<Conflict> {
 }
 
 /// Groups `holders` by their `entries`, which are in the same order.
-fn group_by_request(holders: &[NodeId], entries: &[EntryRef<'_>]) -> Vec<ConflictSide> {
+fn group_by_request(holders: &[NodeId], entries: &[EntryRef<'_>], names: &Names) -> Vec<ConflictSide> {
     let mut sides: Vec<ConflictSide> = Vec::new();
     for (holder, entry) in holders.iter().zip(entries) {
         let identity = RequestIdentity::of(*entry);
@@ -91,9 +92,9 @@ fn group_by_request(holders: &[NodeId], entries: &[EntryRef<'_>]) -> Vec<Conflic
             Some(side) => side.nodes.push(*holder),
             None => sides.push(ConflictSide {
                 identity,
-                label: label_among(*entry, entries, SHORT_LABEL_CHARS),
-                long_label: label_among(*entry, entries, LONG_LABEL_CHARS),
-                text: entry_display(*entry).text,
+                label: label_among(*entry, entries, SHORT_LABEL_CHARS, names),
+                long_label: label_among(*entry, entries, LONG_LABEL_CHARS, names),
+                text: entry_display(*entry, names).text,
                 nodes: vec![*holder],
             }),
         }
@@ -105,10 +106,10 @@ fn last_committed_index(node: &NodeView) -> LogIndex {
     node.known_commit().min(node.last_index())
 }
 
-fn describe_conflict(index: LogIndex, sides: Vec<ConflictSide>) -> Conflict {
+fn describe_conflict(index: LogIndex, sides: Vec<ConflictSide>, names: &Names) -> Conflict {
     let describe_side = |side: &ConflictSide| {
         let template = if side.nodes.len() == 1 { "{nodes} holds {entry}" } else { "{nodes} hold {entry}" };
-        text!(template, nodes = side.nodes, entry = side.text)
+        named_text!(names, template, nodes = side.nodes, entry = side.text)
     };
     let descriptions: Vec<String> = sides.iter().map(describe_side).collect();
     let sentence = text!(

@@ -7,7 +7,7 @@ use quorumscope_core::entry::{Entry, EntryKind, EntryRef};
 use quorumscope_core::internal::small_sort;
 use quorumscope_core::machine::session::Payload;
 use quorumscope_core::protocol::Outcome;
-use quorumscope_core::record::{ClientOperation, Endpoint, Verdict};
+use quorumscope_core::record::{ClientOperation, Endpoint, Names, Verdict};
 use quorumscope_core::replica::Batch;
 use quorumscope_core::types::{ClientId, LogIndex, NodeId, Term};
 
@@ -15,7 +15,7 @@ use super::labels::{
     LONG_LABEL_CHARS, RequestIdentity, SHORT_LABEL_CHARS, abbreviate_to, is_protocol_entry, summarize_requests,
 };
 use super::{EntryClass, Glyph, MessageDisplay, VoteTag};
-use crate::text::{TemplateValue as _, printable, text};
+use crate::text::{PlainValue as _, printable, text};
 use crate::view::{Content, MessageView, NodeView, OperationView, View};
 
 /// The maximum number of values listed for one message.
@@ -41,7 +41,7 @@ pub struct ShownValue {
 
 impl ShownValue {
     pub(crate) fn from_entry(entry: EntryRef<'_>) -> Self {
-        let display = super::entry_display(entry);
+        let display = super::entry_display(entry, Names::NONE);
         let is_command = display.class == EntryClass::Command && !is_protocol_entry(entry);
         let client = is_command.then_some(entry.client);
         let label = if display.class == EntryClass::Session { "session".into() } else { display.label };
@@ -132,7 +132,7 @@ pub fn message_label(view: &View, message: &MessageView, display: &MessageDispla
             let operations = client_at(message.to).and_then(|client| Some(&view.clients.get(&client)?.operations));
             let request =
                 operations.and_then(|operations| operations.iter().rfind(|request| request.number == *number));
-            let result = super::outcome_display(outcome);
+            let result = super::outcome_display(outcome, &view.names);
             let name = match (outcome, result.glyph) {
                 (Outcome::NotLeader { .. }, _) => "not leader".into(),
                 (_, Glyph::Plus) if request.is_some_and(|request| request.operation.is_read()) => result.text,

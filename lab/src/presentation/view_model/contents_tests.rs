@@ -2,6 +2,7 @@
 
 use quorumscope_core::machine::kv::Operation;
 use quorumscope_core::protocol::ReadConsistency;
+use quorumscope_core::record::Names;
 use quorumscope_core::types::Time;
 
 use super::*;
@@ -25,9 +26,9 @@ fn single_write_scenario(protocol: ProtocolName) -> String {
 }
 
 fn message_labels(view: &View) -> impl Iterator<Item = (&MessageView, MessageLabel)> {
-    view.messages
-        .values()
-        .map(|message| (message, message_label(view, message, &super::super::message_display(&message.content))))
+    view.messages.values().map(|message| {
+        (message, message_label(view, message, &super::super::message_display(&message.content, Names::NONE)))
+    })
 }
 
 /// No commit arrives, so the request of view 0 is prepared again in view 1.
@@ -103,7 +104,8 @@ fn votes_name_their_request() {
     ];
     for (protocol, kind) in cases {
         let is_vote_for_write = |(message, label): (&MessageView, MessageLabel)| {
-            super::super::message_display(&message.content).kind == kind && label.request.as_deref() == Some("x=1")
+            super::super::message_display(&message.content, Names::NONE).kind == kind
+                && label.request.as_deref() == Some("x=1")
         };
         let views = views_after_each_event(&single_write_scenario(protocol));
         assert!(views.iter().flat_map(message_labels).any(is_vote_for_write), "{kind:?}");

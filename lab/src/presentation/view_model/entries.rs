@@ -7,11 +7,12 @@ use quorumscope_core::entry::{EntryKind, EntryRef};
 use quorumscope_core::machine::any::AnyCommand;
 use quorumscope_core::machine::session::Payload;
 use quorumscope_core::membership::Membership;
+use quorumscope_core::record::Names;
 use quorumscope_core::replica::epoch::change;
 use quorumscope_core::replica::evidence::submission;
 
 use super::labels::{SHORT_LABEL_CHARS, abbreviate_to};
-use crate::text::{printable, text};
+use crate::text::{named_text, printable, text};
 
 /// The purpose of an entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -39,12 +40,12 @@ pub struct EntryDisplay {
 
 /// Builds the display data for a log entry.
 #[must_use]
-pub fn entry_display(entry: EntryRef<'_>) -> EntryDisplay {
-    display_within(entry, SHORT_LABEL_CHARS)
+pub fn entry_display(entry: EntryRef<'_>, names: &Names) -> EntryDisplay {
+    display_within(entry, SHORT_LABEL_CHARS, names)
 }
 
 /// Like [`entry_display`], but abbreviates a command's label to `max_chars` characters.
-pub(super) fn display_within(entry: EntryRef<'_>, max_chars: usize) -> EntryDisplay {
+pub(super) fn display_within(entry: EntryRef<'_>, max_chars: usize, names: &Names) -> EntryDisplay {
     match entry.kind {
         // Only the no-ops of a scenario's `[logs]` have a request number but no client.
         EntryKind::NoOp if entry.client.0 == 0 && entry.number.0 > 0 => EntryDisplay {
@@ -65,7 +66,7 @@ pub(super) fn display_within(entry: EntryRef<'_>, max_chars: usize) -> EntryDisp
                         1 => "1 voter".into(),
                         count => text!("{count} voters", count),
                     };
-                    (label, text!("new membership: {members}", members))
+                    (label, named_text!(names, "new membership: {members}", members))
                 }
                 None => ("members".into(), "a membership change".into()),
             };
@@ -77,11 +78,12 @@ pub(super) fn display_within(entry: EntryRef<'_>, max_chars: usize) -> EntryDisp
             text: "tick: advances log time, so that values and sessions expire at the same entry on all replicas"
                 .into(),
         },
-        EntryKind::Command => command_display(entry, max_chars),
+        EntryKind::Command => command_display(entry, max_chars, names),
         EntryKind::Elided => EntryDisplay {
             class: EntryClass::Command,
             label: "·".into(),
-            text: text!(
+            text: named_text!(
+                names,
                 "a command from {client} for ranges that this node does not store: only index, term and digest",
                 client = entry.client
             ),
@@ -89,22 +91,26 @@ pub(super) fn display_within(entry: EntryRef<'_>, max_chars: usize) -> EntryDisp
     }
 }
 
-fn command_display(entry: EntryRef<'_>, max_chars: usize) -> EntryDisplay {
+fn command_display(entry: EntryRef<'_>, max_chars: usize, names: &Names) -> EntryDisplay {
     let client = entry.client;
     let session_display = |label, text| EntryDisplay {
         class: EntryClass::Session,
-        label: text!(label, client),
-        text: text!(text, client),
+        label: named_text!(names, label, client),
+        text: named_text!(names, text, client),
     };
     let undecodable_display = |count: usize| EntryDisplay {
         class: EntryClass::Command,
         label: text!("{count} B", count),
-        text: text!("{count} bytes from {client} that are not a known operation", count, client),
+        text: named_text!(names, "{count} bytes from {client} that are not a known operation", count, client),
     };
 
     if change::is_change(entry.payload) {
-        let text =
-            text!("a membership change (request {number} of {client})", client, number = entry.number.to_string());
+        let text = named_text!(
+            names,
+            "a membership change (request {number} of {client})",
+            client,
+            number = entry.number.to_string()
+        );
         return EntryDisplay { class: EntryClass::Configuration, label: "members".into(), text };
     }
     if submission::is_evidence(entry.payload) {
@@ -125,7 +131,8 @@ fn command_display(entry: EntryRef<'_>, max_chars: usize) -> EntryDisplay {
             Some(operation) => EntryDisplay {
                 class: EntryClass::Command,
                 label: abbreviate_to(&printable(&operation.label()), max_chars),
-                text: text!(
+                text: named_text!(
+                    names,
                     "{operation} (request {number} of {client})",
                     operation = operation.to_string(),
                     number = entry.number.to_string(),

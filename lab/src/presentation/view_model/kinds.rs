@@ -7,7 +7,7 @@ use quorumscope_core::types::{Digest, Term};
 
 use super::vote_tag::VoteTag;
 use crate::protocols::paxos;
-use crate::text::{Values, fill_texts};
+use crate::text::{PlainValues, fill_texts};
 
 /// How a kind of message is drawn and named.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -151,7 +151,7 @@ impl MessageKind {
     }
 
     /// Builds the display data for a message of this kind. `name` is a template over `fields`.
-    pub(crate) fn display(self, name: &str, fields: Values<'_>) -> MessageDisplay {
+    pub(crate) fn display(self, name: &str, fields: PlainValues<'_>) -> MessageDisplay {
         let display = MessageDisplay {
             kind: self,
             filled: self.style().fill == FillStyle::Filled,
@@ -170,7 +170,7 @@ impl MessageKind {
 }
 
 impl MessageDisplay {
-    pub(crate) fn with_fields(mut self, fields: Values<'_>) -> Self {
+    pub(crate) fn with_fields(mut self, fields: PlainValues<'_>) -> Self {
         self.fields.extend(fields.iter().map(|(name, value)| (*name, value.text())));
         self
     }

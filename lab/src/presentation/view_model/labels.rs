@@ -9,12 +9,13 @@ use core::hash::Hasher as _;
 use quorumscope_core::client::request;
 use quorumscope_core::entry::{EntryKind, EntryRef};
 use quorumscope_core::machine::session::Payload;
+use quorumscope_core::record::Names;
 use quorumscope_core::replica::Batch;
 use quorumscope_core::types::{LogIndex, Term};
 use siphasher::sip128::SipHasher24;
 
 use super::entries::display_within;
-use crate::text::text;
+use crate::text::{named_text, text};
 
 /// The maximum length of a label in a picture, in characters.
 pub(crate) const SHORT_LABEL_CHARS: usize = 12;
@@ -88,18 +89,18 @@ fn checksum(bytes: &[u8]) -> Vec<char> {
 
 /// The label of `entry` for a sentence.
 #[must_use]
-pub fn long_label(entry: EntryRef<'_>) -> String {
-    display_within(entry, LONG_LABEL_CHARS).label
+pub fn long_label(entry: EntryRef<'_>, names: &Names) -> String {
+    display_within(entry, LONG_LABEL_CHARS, names).label
 }
 
 /// The label of `entry`, abbreviated to `max_chars` characters. If another request among `rivals` has the same label,
 /// the client is added, or a checksum if that is the same too.
-pub(super) fn label_among(entry: EntryRef<'_>, rivals: &[EntryRef<'_>], max_chars: usize) -> String {
-    let mut label = display_within(entry, max_chars).label;
+pub(super) fn label_among(entry: EntryRef<'_>, rivals: &[EntryRef<'_>], max_chars: usize, names: &Names) -> String {
+    let mut label = display_within(entry, max_chars, names).label;
     let identity = RequestIdentity::of(entry);
     let mut has_lookalike = false;
     for rival in rivals {
-        if RequestIdentity::of(*rival) != identity && display_within(*rival, max_chars).label == label {
+        if RequestIdentity::of(*rival) != identity && display_within(*rival, max_chars, names).label == label {
             if rival.client == entry.client {
                 label.extend(checksum(&identity.0.to_le_bytes()));
                 return label;
@@ -107,7 +108,7 @@ pub(super) fn label_among(entry: EntryRef<'_>, rivals: &[EntryRef<'_>], max_char
             has_lookalike = true;
         }
     }
-    if has_lookalike { text!("{label} from {client}", label, client = entry.client) } else { label }
+    if has_lookalike { named_text!(names, "{label} from {client}", label, client = entry.client) } else { label }
 }
 
 /// Whether `entry` serves the protocol itself, as a tick or a replica's evidence does.
@@ -124,7 +125,12 @@ pub(crate) struct DistinctRequest {
 
 /// The first request in which `batch` differs from `rival`, or else its first request. Returns `None` if the batch has
 /// only the protocol's own entries.
-pub(crate) fn distinct_request(batch: &Batch, rival: &Batch, max_chars: usize) -> Option<DistinctRequest> {
+pub(crate) fn distinct_request(
+    batch: &Batch,
+    rival: &Batch,
+    max_chars: usize,
+    names: &Names,
+) -> Option<DistinctRequest> {
     let entries = [batch, rival].map(|batch| batch.entries(LogIndex::ZERO, Term(0)));
     let [requests, rival_requests] =
         entries.each_ref().map(|entries| Vec::from_iter(entries.iter().filter(|entry| !is_protocol_entry(*entry))));
@@ -133,13 +139,14 @@ pub(crate) fn distinct_request(batch: &Batch, rival: &Batch, max_chars: usize) -
 
     let index = (0..requests.len()).find(differs).unwrap_or(0);
     let request = *requests.get(index)?;
-    let label = label_among(request, rival_requests.get(index..=index).unwrap_or_default(), max_chars);
+    let label = label_among(request, rival_requests.get(index..=index).unwrap_or_default(), max_chars, names);
     Some(DistinctRequest { label, identity: RequestIdentity::of(request) })
 }
 
 /// Whether both batches have the same requests in the same order, apart from the protocol's own entries.
 pub(crate) fn have_same_requests(batch: &Batch, rival: &Batch) -> bool {
-    let identity = |batch, rival| distinct_request(batch, rival, SHORT_LABEL_CHARS).map(|request| request.identity);
+    let identity =
+        |batch, rival| distinct_request(batch, rival, SHORT_LABEL_CHARS, Names::NONE).map(|request| request.identity);
     identity(batch, rival) == identity(rival, batch) && (identity(batch, rival).is_none() || batch.len() == rival.len())
 }
 

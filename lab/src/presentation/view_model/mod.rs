@@ -51,9 +51,9 @@ pub use log_notes::{LogNote, log_note_legend, log_notes};
 pub use messages::message_display;
 pub use new_view::{NewViewTable, Report, ReportColumn, new_view_table};
 pub use nodes::{
-    ByzantineVoters, RingStyle, RoleDisplay, attack_description, bare_role, byzantine_voters, member_status_label,
-    membership_label, possible_victims, role_display, short_role, status_label, targeted_endpoints, term_label,
-    timer_label, with_byzantine_remarks,
+    ByzantineVoters, RingStyle, RoleDisplay, attack_description, ballot_label, bare_role, byzantine_voters,
+    member_status_label, membership_label, possible_victims, role_display, short_role, status_label,
+    targeted_endpoints, term_label, timer_label, with_byzantine_remarks,
 };
 pub(crate) use outcomes::outcome_phrase;
 pub use outcomes::{OutcomeDisplay, operation_status, outcome_display};

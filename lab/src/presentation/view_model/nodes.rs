@@ -3,14 +3,15 @@
 //! Role and liveness determine the ring and the label. Membership, from `members`, adds to the label.
 
 use quorumscope_core::membership::Membership;
+use quorumscope_core::protocols::paxos::Ballot;
 use quorumscope_core::quorum::ByzantineQuorum;
-use quorumscope_core::record::{Endpoint, Role, TimerKind};
+use quorumscope_core::record::{Endpoint, Names, Role, TimerKind};
 use quorumscope_core::types::{NodeId, Term};
 
 use crate::adversary::Attack;
 use crate::presentation::members::MemberStatus;
 use crate::protocols::ProtocolName;
-use crate::text::text;
+use crate::text::{TemplateValue as _, text};
 use crate::view::{Liveness, NodeView, View};
 
 /// The outline style of a node.
@@ -263,10 +264,16 @@ pub fn member_status_label(status: MemberStatus) -> &'static str {
     }
 }
 
+/// Formats a Paxos ballot: its round, and the name of its proposer, as in `2.n1`.
+#[must_use]
+pub fn ballot_label(ballot: Ballot, names: &Names) -> String {
+    ballot.format(names)
+}
+
 /// Formats a configuration, for example `voters n1, n2; outgoing voters n3; learners n4`.
 #[must_use]
-pub fn membership_label(members: &Membership) -> String {
-    crate::text::format_membership(members)
+pub fn membership_label(members: &Membership, names: &Names) -> String {
+    crate::text::format_membership(members, names)
 }
 
 /// The label of a timer.

@@ -6,11 +6,11 @@
 use quorumscope_core::machine::kv::{CommandResult, WriteResult};
 use quorumscope_core::machine::session::SessionResponse;
 use quorumscope_core::protocol::{Outcome, ReadConsistency};
-use quorumscope_core::record::{EarlyAckOutcome, OperationResult, Verdict};
+use quorumscope_core::record::{EarlyAckOutcome, Names, OperationResult, Verdict};
 use quorumscope_core::types::NodeId;
 
 use super::kinds::Glyph;
-use crate::text::{NO_VALUE, printable, text};
+use crate::text::{NO_VALUE, named_text, printable, text};
 use crate::view::OperationView;
 
 /// An operation's outcome, as its client knows it.
@@ -24,21 +24,21 @@ pub struct OutcomeDisplay {
 
 /// Builds the display data for a response to a client.
 #[must_use]
-pub fn outcome_display(outcome: &Outcome) -> OutcomeDisplay {
-    build_display(outcome, OperationResult::ABSENT)
+pub fn outcome_display(outcome: &Outcome, names: &Names) -> OutcomeDisplay {
+    build_display(outcome, OperationResult::ABSENT, names)
 }
 
 /// Formats a response to a client for use in a sentence.
-pub(crate) fn outcome_phrase(outcome: &Outcome) -> String {
-    build_display(outcome, NO_VALUE).text
+pub(crate) fn outcome_phrase(outcome: &Outcome, names: &Names) -> String {
+    build_display(outcome, NO_VALUE, names).text
 }
 
 /// `absent_text` is the text for a key that has no value.
-fn build_display(outcome: &Outcome, absent_text: &str) -> OutcomeDisplay {
+fn build_display(outcome: &Outcome, absent_text: &str, names: &Names) -> OutcomeDisplay {
     match outcome {
         Outcome::Applied { result, .. } => result_display(result, absent_text),
         Outcome::Replied(reply) => result_display(&reply.result, absent_text),
-        Outcome::NotLeader { leader } => OutcomeDisplay { glyph: Glyph::Minus, text: not_leader_text(*leader) },
+        Outcome::NotLeader { leader } => OutcomeDisplay { glyph: Glyph::Minus, text: not_leader_text(*leader, names) },
         Outcome::Overloaded => OutcomeDisplay { glyph: Glyph::Minus, text: "overloaded".into() },
         Outcome::Unknown => OutcomeDisplay { glyph: Glyph::Question, text: "unknown".into() },
         Outcome::TooLarge { bytes, limit } => {
@@ -61,9 +61,9 @@ fn build_display(outcome: &Outcome, absent_text: &str) -> OutcomeDisplay {
     }
 }
 
-fn not_leader_text(leader: Option<NodeId>) -> String {
+fn not_leader_text(leader: Option<NodeId>, names: &Names) -> String {
     match leader {
-        Some(leader) => text!("not the leader, try {leader}", leader),
+        Some(leader) => named_text!(names, "not the leader, try {leader}", leader),
         None => "not the leader".into(),
     }
 }

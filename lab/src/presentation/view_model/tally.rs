@@ -225,7 +225,7 @@ impl TallyContext<'_> {
         let members = view.members_at(node);
         let mut tally = Tally::of_candidate(subject, label, status.term, &members, &status.votes, is_weakened);
         self.mark_votes_in_flight(&mut tally, &|message| {
-            let display = peer_message_display(message);
+            let display = peer_message_display(message, &view.names);
             let is_for_campaign = if status.role == Role::PreCandidate {
                 display.kind == MessageKind::PreVoteReply
             } else {

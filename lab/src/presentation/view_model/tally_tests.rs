@@ -7,7 +7,7 @@ use quorumscope_core::event::Event;
 use quorumscope_core::membership::Membership;
 use quorumscope_core::protocols::paxos;
 use quorumscope_core::protocols::pbft::{Message, ReplicaStatus};
-use quorumscope_core::record::{AnyHard, AnyMessage, Body, Detail, Endpoint, Record, Role};
+use quorumscope_core::record::{AnyHard, AnyMessage, Body, Detail, Endpoint, Names, Record, Role};
 use quorumscope_core::rules::Rule;
 use quorumscope_core::types::{LogIndex, NodeId, Sequence, Term};
 
@@ -281,7 +281,7 @@ impl Audit<'_> {
 }
 
 fn is_installation(event: &Event) -> bool {
-    let mut description = Description::with_text(NodeId(1));
+    let mut description = Description::with_text(NodeId(1), Names::NONE);
     describe(event, &mut description);
     description.mark == Some(MarkKind::SnapshotInstalled)
 }

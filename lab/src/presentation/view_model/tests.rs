@@ -8,7 +8,7 @@ use quorumscope_core::machine::kv::{CommandResult, Operation};
 use quorumscope_core::machine::session::{Payload, SessionResponse};
 use quorumscope_core::protocol::Outcome;
 use quorumscope_core::protocols::raft::{AppendEntries, AppendEntriesReply, AppendOutcome, Message, RequestVoteReply};
-use quorumscope_core::record::{AnyMessage, Role};
+use quorumscope_core::record::{AnyMessage, Names, Role};
 use quorumscope_core::types::{ClientId, LogIndex, NodeId, RequestNumber, Term, TimeDelta, WallTime};
 
 use super::*;
@@ -33,7 +33,7 @@ pub(super) fn log_entry(index: u64, kind: EntryKind, payload: Bytes) -> Entry {
 fn operator_entry_displays_as_membership_change() {
     let payload = Bytes::from_static(b"members\0 and what it asks for");
     let request = Entry { client: ClientId::OPERATOR, ..log_entry(3, EntryKind::Command, payload) };
-    let display = entry_display(request.borrowed());
+    let display = entry_display(request.borrowed(), Names::NONE);
     assert_eq!((display.label.as_str(), display.class), ("members", EntryClass::Configuration));
     assert_eq!(display.text, "a membership change (request #4 of the operator)");
 }
@@ -46,14 +46,17 @@ pub(super) fn set_payload(key: &str, value: &str) -> Bytes {
 fn append_display(indexes: core::ops::RangeInclusive<u64>) -> MessageDisplay {
     let entries: Entries =
         indexes.map(|index| Arc::new(log_entry(index, EntryKind::Command, set_payload("x", "1")))).collect();
-    peer_message_display(&AnyMessage::Raft(Message::AppendEntries(AppendEntries {
-        term: Term(2),
-        prev_log_index: LogIndex(2),
-        prev_log_term: Term(1),
-        entries,
-        leader_commit: LogIndex(2),
-        round: 1,
-    })))
+    peer_message_display(
+        &AnyMessage::Raft(Message::AppendEntries(AppendEntries {
+            term: Term(2),
+            prev_log_index: LogIndex(2),
+            prev_log_term: Term(1),
+            entries,
+            leader_commit: LogIndex(2),
+            round: 1,
+        })),
+        Names::NONE,
+    )
 }
 
 #[test]
@@ -84,23 +87,26 @@ fn empty_append_displays_as_heartbeat() {
 fn replies_are_hollow_and_show_outcome() {
     for (granted, glyph) in [(true, Glyph::Plus), (false, Glyph::Minus)] {
         let reply = RequestVoteReply { term: Term(2), vote_granted: granted };
-        let display = peer_message_display(&AnyMessage::Raft(Message::RequestVoteReply(reply)));
+        let display = peer_message_display(&AnyMessage::Raft(Message::RequestVoteReply(reply)), Names::NONE);
         assert_eq!((display.filled, display.glyph), (false, Some(glyph)));
     }
 
     let outcome = AppendOutcome::Conflict { rejected: LogIndex(5), term: None, first: LogIndex(3) };
-    let display = peer_message_display(&AnyMessage::Raft(Message::AppendEntriesReply(AppendEntriesReply {
-        term: Term(2),
-        outcome,
-        round: 1,
-        promise: TimeDelta(0),
-    })));
+    let display = peer_message_display(
+        &AnyMessage::Raft(Message::AppendEntriesReply(AppendEntriesReply {
+            term: Term(2),
+            outcome,
+            round: 1,
+            promise: TimeDelta(0),
+        })),
+        Names::NONE,
+    );
     assert_eq!((display.filled, display.glyph), (false, Some(Glyph::Minus)));
 }
 
 #[test]
 fn entry_labels_decode_sessions_and_commands() {
-    let display_of = |kind, payload: Bytes| entry_display(log_entry(1, kind, payload).borrowed());
+    let display_of = |kind, payload: Bytes| entry_display(log_entry(1, kind, payload).borrowed(), Names::NONE);
     assert_eq!(display_of(EntryKind::NoOp, Bytes::new()).label, "no-op");
     assert_eq!(display_of(EntryKind::Command, Payload::Open.encode()).label, "open c1");
 
@@ -123,14 +129,16 @@ fn crashed_leader_has_no_crown() {
 #[test]
 fn outcome_glyphs_distinguish_success_failure_unknown() {
     let result = SessionResponse::Result(CommandResult::Value(Some("1".into())).encode()).encode();
-    let success = outcome_display(&Outcome::Applied { index: LogIndex(3), result });
+    let success = outcome_display(&Outcome::Applied { index: LogIndex(3), result }, Names::NONE);
     assert_eq!((success.glyph, success.text.as_str()), (Glyph::Plus, "1"));
 
-    let rejected = outcome_display(&Outcome::NotLeader { leader: Some(NodeId(2)) });
+    let rejected = outcome_display(&Outcome::NotLeader { leader: Some(NodeId(2)) }, Names::NONE);
     assert_eq!((rejected.glyph, rejected.text.as_str()), (Glyph::Minus, "not the leader, try n2"));
-    assert_eq!(outcome_display(&Outcome::Unknown).glyph, Glyph::Question);
+    assert_eq!(outcome_display(&Outcome::Unknown, Names::NONE).glyph, Glyph::Question);
 
-    let evicted =
-        outcome_display(&Outcome::Applied { index: LogIndex(3), result: SessionResponse::NoSession.encode() });
+    let evicted = outcome_display(
+        &Outcome::Applied { index: LogIndex(3), result: SessionResponse::NoSession.encode() },
+        Names::NONE,
+    );
     assert_eq!(evicted.glyph, Glyph::Minus, "nothing was executed");
 }

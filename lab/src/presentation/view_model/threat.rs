@@ -22,5 +22,5 @@ pub fn threat_display(view: &View, node: &NodeView) -> Option<ThreatDisplay> {
     if !super::is_running(node) {
         return None;
     }
-    (view.presentation().threat)(node)
+    (view.presentation().threat)(node, &view.names)
 }

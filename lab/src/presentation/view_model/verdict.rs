@@ -7,7 +7,7 @@ use quorumscope_core::record::Detail;
 use quorumscope_core::types::{NodeId, Time};
 
 use crate::protocols::replica::describe::describe_offence;
-use crate::text::text;
+use crate::text::named_text;
 use crate::view::{NodeView, View};
 
 /// Display data for a conviction.
@@ -30,7 +30,8 @@ pub fn conviction_display(view: &View, culprit: NodeId) -> Option<ConvictionDisp
     };
     let nodes: Vec<NodeId> = view.nodes.iter().filter(|(_, node)| has_conviction(node)).map(|(id, _)| *id).collect();
 
-    let sentence = text!(
+    let sentence = named_text!(
+        &view.names,
         "The cluster has convicted {culprit}: it {offence} ({paper}). {first} applied the conviction first; known to \
          {nodes}.",
         culprit,

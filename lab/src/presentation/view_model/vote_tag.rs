@@ -51,7 +51,7 @@ impl VoteTags {
         }
         for message in view.messages.values() {
             if let Content::Peer(message) = &message.content {
-                let display = super::peer_message_display(message);
+                let display = super::peer_message_display(message, &view.names);
                 if let Some(target) = display.vote_tag {
                     targets.push((instance_of(display.term), target));
                 }

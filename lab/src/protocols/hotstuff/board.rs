@@ -6,7 +6,7 @@
 use quorumscope_core::crypto::Hash256;
 use quorumscope_core::internal::small_sort;
 use quorumscope_core::protocols::hotstuff::{BlockStatus, ReplicaStatus};
-use quorumscope_core::record::{AnyHard, Detail};
+use quorumscope_core::record::{AnyHard, Detail, Names};
 use quorumscope_core::types::{LogIndex, NodeId, Term};
 
 use crate::presentation::view_model::{self, Block, Board, CommitChain, Tree, is_running};
@@ -45,7 +45,7 @@ pub(super) fn block_tree(view: &View, max_views: usize) -> Board {
             high: matching_replicas(&replicas, &|replica| replica.high.block == *hash),
             description: String::new(),
         };
-        block.description = describe_block(&block, status.requests, parent_view, replicas.len());
+        block.description = describe_block(&block, status.requests, parent_view, replicas.len(), &view.names);
         block.term = block.term.in_instance(view.epoch);
         blocks.push(block);
     }
@@ -83,7 +83,7 @@ pub(super) fn request_labels(view: &View, block: &BlockStatus) -> Vec<String> {
         _ => None,
     });
     match stored_block.map(|stored_block| stored_block.batch().entries(LogIndex::ZERO, block.view)) {
-        Some(entries) => entries.iter().map(|entry| view_model::entry_display(entry).label).collect(),
+        Some(entries) => entries.iter().map(|entry| view_model::entry_display(entry, &view.names).label).collect(),
         None => vec![format_request_count(block.requests)],
     }
 }
@@ -108,7 +108,13 @@ fn find_block(replica: &ReplicaStatus, hash: Hash256) -> Option<&BlockStatus> {
     replica.blocks.iter().find(|block| block.hash == hash)
 }
 
-fn describe_block(block: &Block, request_count: u64, parent: Option<Term>, replica_count: usize) -> String {
+fn describe_block(
+    block: &Block,
+    request_count: u64,
+    parent: Option<Term>,
+    replica_count: usize,
+    names: &Names,
+) -> String {
     let mut contents = format_request_count(request_count);
     if request_count > 0 && block.commands != [contents.clone()] {
         contents = format!("{contents} ({})", block.commands.join(", "));
@@ -132,8 +138,8 @@ fn describe_block(block: &Block, request_count: u64, parent: Option<Term>, repli
         ("; committed at {nodes}", &block.committed),
     ] {
         if !nodes.is_empty() {
-            let names = if nodes.len() == replica_count { "all".to_owned() } else { format_nodes(nodes) };
-            text.push_str(&text!(template, nodes = names));
+            let list = if nodes.len() == replica_count { "all".to_owned() } else { format_nodes(nodes, names) };
+            text.push_str(&text!(template, nodes = list));
         }
     }
     text

@@ -1,12 +1,13 @@
 //! Display data for HotStuff's messages. Fields have the papers' names.
 
 use quorumscope_core::protocols::hotstuff::Message;
+use quorumscope_core::record::Names;
 
 use crate::presentation::view_model::{MessageDisplay, MessageKind, VoteTag};
 use crate::protocols::replica::messages as shared;
-use crate::text::{Count, TemplateValue as _, values};
+use crate::text::{Count, PlainValue as _, format_nodes, values};
 
-pub(crate) fn display(message: &Message) -> MessageDisplay {
+pub(crate) fn display(message: &Message, names: &Names) -> MessageDisplay {
     match message {
         Message::Proposal(proposal) => {
             let view = proposal.block.view();
@@ -30,7 +31,7 @@ pub(crate) fn display(message: &Message) -> MessageDisplay {
         Message::Certificate(qc) => MessageKind::Certificate
             .display("QC {view}", values![view = qc.view, block = qc.block])
             .with_short_name("QC")
-            .with_fields(values![voters = Vec::from_iter(qc.certificate.voters())])
+            .with_fields(values![voters = format_nodes(&Vec::from_iter(qc.certificate.voters()), names)])
             .with_term(qc.view)
             .with_summary("{from} shows {to} that a quorum has voted for the block of view {view}"),
         Message::Timeout(timeout) => MessageKind::ViewChange
@@ -39,7 +40,10 @@ pub(crate) fn display(message: &Message) -> MessageDisplay {
             .with_term(timeout.view)
             .with_summary("{from} tells {to} that it is abandoning view {view}"),
         Message::TimeoutCertificate(tc) => MessageKind::NewView
-            .display("TC {view}", values![view = tc.view, voters = Vec::from_iter(tc.certificate.voters())])
+            .display(
+                "TC {view}",
+                values![view = tc.view, voters = format_nodes(&Vec::from_iter(tc.certificate.voters()), names)],
+            )
             .with_short_name("TC")
             .with_term(tc.view)
             .with_summary("{from} shows {to} that a quorum timed out in view {view}"),
@@ -61,8 +65,8 @@ pub(crate) fn display(message: &Message) -> MessageDisplay {
         Message::FetchChunk(request) => shared::display_chunk_request(request),
         Message::Chunk(chunk) => shared::display_chunk(chunk),
         Message::Probe(probe) => shared::display_probe(probe),
-        Message::Evidence(evidence) => shared::display_evidence(evidence),
+        Message::Evidence(evidence) => shared::display_evidence(evidence, names),
         Message::Epoch(message) => shared::display_epoch_message(message),
-        Message::Later { epoch, message } => display(message).with_fields(values![epoch]),
+        Message::Later { epoch, message } => display(message, names).with_fields(values![epoch]),
     }
 }

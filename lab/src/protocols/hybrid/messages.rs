@@ -4,12 +4,13 @@
 
 use quorumscope_core::protocols::hybrid::rounds::{Mark, Message as TwoRoundMessage, Prepared};
 use quorumscope_core::protocols::hybrid::{Message, Phase};
+use quorumscope_core::record::Names;
 use quorumscope_core::types::NodeId;
 
 use crate::presentation::view_model::{MessageDisplay, MessageKind};
 use crate::protocols::pbft::messages as pbft;
 use crate::protocols::replica::messages as shared;
-use crate::text::{TemplateValue, text, values};
+use crate::text::{PlainValue as _, format_nodes, plain_value, text, values};
 
 /// Each era has three instances: the two-round mode, the opening that decides the switch, and PBFT.
 pub(super) const INSTANCES_PER_ERA: u64 = 3;
@@ -19,44 +20,37 @@ pub(super) const TWO_ROUND_OFFSET: u64 = 0;
 pub(super) const OPENING_OFFSET: u64 = 1;
 pub(super) const PBFT_OFFSET: u64 = 2;
 
-impl TemplateValue for Mark {
-    fn text(&self) -> String {
-        text!("s{sequence} of term {term}", sequence = self.sequence, term = self.term)
-    }
+plain_value!(Mark, |mark| text!("s{sequence} of term {term}", sequence = mark.sequence, term = mark.term));
+plain_value!(Prepared, |prepared| prepared.mark.text());
+
+pub(crate) fn display(message: &Message, names: &Names) -> MessageDisplay {
+    display_in_era(0, message, names)
 }
 
-impl TemplateValue for Prepared {
-    fn text(&self) -> String {
-        self.mark.text()
-    }
-}
-
-pub(crate) fn display(message: &Message) -> MessageDisplay {
-    display_in_era(0, message)
-}
-
-fn display_in_era(era: u64, message: &Message) -> MessageDisplay {
+fn display_in_era(era: u64, message: &Message, names: &Names) -> MessageDisplay {
     let in_instance_at = |display: MessageDisplay, offset: u64| {
         let instance = era.saturating_mul(INSTANCES_PER_ERA).saturating_add(offset);
         MessageDisplay { term: display.term.map(|term| term.in_instance(instance)), ..display }
     };
     match message {
-        Message::Later { era, message } => display_in_era(*era, message),
-        Message::InEpoch { epoch, message } => display_in_era(era, message).with_fields(values![epoch]),
-        Message::Rounds(message) => in_instance_at(display_two_round_message(message), TWO_ROUND_OFFSET),
+        Message::Later { era, message } => display_in_era(*era, message, names),
+        Message::InEpoch { epoch, message } => display_in_era(era, message, names).with_fields(values![epoch]),
+        Message::Rounds(message) => in_instance_at(display_two_round_message(message, names), TWO_ROUND_OFFSET),
         Message::Opening(message) => {
-            let display = in_instance_at(pbft::display(message), OPENING_OFFSET);
+            let display = in_instance_at(pbft::display(message, names), OPENING_OFFSET);
             MessageDisplay { name: text!("{name} (switch)", name = display.name), ..display }
                 .with_summary("{from} sends {to} “{name}”")
         }
-        Message::Bft(message) => in_instance_at(pbft::display(message), PBFT_OFFSET),
-        Message::Alarms(alarms) => MessageKind::Alarm.display("Alarm from {by}", values![by = signers(alarms)]),
-        Message::Calm(reports) => MessageKind::Alarm.display("All clear: {by}", values![by = signers(reports)]),
+        Message::Bft(message) => in_instance_at(pbft::display(message, names), PBFT_OFFSET),
+        Message::Alarms(alarms) => MessageKind::Alarm.display("Alarm from {by}", values![by = signers(alarms, names)]),
+        Message::Calm(reports) => MessageKind::Alarm.display("All clear: {by}", values![by = signers(reports, names)]),
         Message::Stop(stop) => {
             let checkpoint = stop.stable.as_ref().map(|stable| stable.proof.checkpoint.sequence);
             let prepared = stop.prepared.as_deref();
-            MessageKind::Stop
-                .display("Stop statement from {replica}", values![replica = stop.replica, checkpoint, prepared])
+            MessageKind::Stop.display(
+                "Stop statement from {replica}",
+                values![replica = names.node(stop.replica), checkpoint, prepared],
+            )
         }
         Message::Opened(committed) => {
             MessageKind::Proof.display("Proof of PBFT's initial state", values![v = committed.proof.subject.view])
@@ -74,12 +68,12 @@ fn display_in_era(era: u64, message: &Message) -> MessageDisplay {
             let (root, _) = &**signed;
             shared::display_checkpoint(&root.checkpoint).with_name("PBFT ended at s{n}").with_short_name("PBFT")
         }
-        Message::Evidence(evidence) => shared::display_evidence(evidence),
+        Message::Evidence(evidence) => shared::display_evidence(evidence, names),
         Message::Epoch(message) => shared::display_epoch_message(message),
     }
 }
 
-fn display_two_round_message(message: &TwoRoundMessage) -> MessageDisplay {
+fn display_two_round_message(message: &TwoRoundMessage, names: &Names) -> MessageDisplay {
     match message {
         TwoRoundMessage::Requests(bundles, _) => {
             shared::display_forwarded_requests(bundles.iter().map(|bundle| bundle.proposals().len()).sum())
@@ -100,13 +94,13 @@ fn display_two_round_message(message: &TwoRoundMessage) -> MessageDisplay {
         TwoRoundMessage::Wishes(wishes) => {
             let term = wishes.iter().map(|(_, wish)| wish.term).max().unwrap_or_default();
             MessageKind::ViewChange
-                .display("Request for term {term}", values![term, by = signers(wishes)])
+                .display("Request for term {term}", values![term, by = signers(wishes, names)])
                 .with_term(term)
         }
         TwoRoundMessage::Vote(vote) => MessageKind::VoteReply
             .display(
                 "Vote for term {term}",
-                values![term = vote.term, by = vote.by, prepared = vote.prepared.as_deref()],
+                values![term = vote.term, by = names.node(vote.by), prepared = vote.prepared.as_deref()],
             )
             .with_term(vote.term),
         TwoRoundMessage::Lead(lead) => {
@@ -151,6 +145,7 @@ fn display_mark(kind: MessageKind, name: &str, mark: &Mark) -> MessageDisplay {
     kind.display(name, values![term = mark.term, n = mark.sequence, h = mark.hash]).with_term(mark.term)
 }
 
-fn signers<T>(signatures: &[(NodeId, T)]) -> Vec<NodeId> {
-    signatures.iter().map(|(signer, _)| *signer).collect()
+fn signers<T>(signatures: &[(NodeId, T)], names: &Names) -> String {
+    let signers: Vec<NodeId> = signatures.iter().map(|(signer, _)| *signer).collect();
+    format_nodes(&signers, names)
 }

@@ -4,7 +4,7 @@ use quorumscope_core::event::Event;
 use quorumscope_core::internal::small_sort;
 use quorumscope_core::protocols::hybrid::threat::Level;
 use quorumscope_core::protocols::hybrid::{self, Phase, ReplicaStatus, rounds};
-use quorumscope_core::record::{Body, Detail, Record};
+use quorumscope_core::record::{Body, Detail, Names, Record};
 use quorumscope_core::rules::Rule;
 
 use super::messages::{INSTANCES_PER_ERA, OPENING_OFFSET, PBFT_OFFSET};
@@ -15,7 +15,7 @@ use crate::presentation::present::Presentation;
 use crate::presentation::view_model::{THREAT_STEPS, ThreatDisplay};
 use crate::protocols::pbft;
 use crate::protocols::replica::present as shared;
-use crate::text::text;
+use crate::text::named_text;
 use crate::view::{NodeView, View};
 
 pub(crate) static PRESENTATION: Presentation = Presentation {
@@ -92,7 +92,7 @@ fn find_stop_cause<'a>(newest_first: Records<'_, 'a>) -> Option<&'a Record> {
     fallback
 }
 
-fn threat_display(node: &NodeView) -> Option<ThreatDisplay> {
+fn threat_display(node: &NodeView, names: &Names) -> Option<ThreatDisplay> {
     let replica = hybrid_status(node)?;
     let mut suspicion_counts = replica.signs.clone();
     small_sort::sort(&mut suspicion_counts, |(peer, count), (other_peer, other_count)| {
@@ -106,7 +106,7 @@ fn threat_display(node: &NodeView) -> Option<ThreatDisplay> {
         } else {
             "{count} suspicious events on the link from {peer}"
         };
-        reasons.push(text!(template, count, peer));
+        reasons.push(named_text!(names, template, count, peer));
     }
     if reasons.is_empty() {
         let reason = if replica.threat == Level::None {
@@ -117,7 +117,7 @@ fn threat_display(node: &NodeView) -> Option<ThreatDisplay> {
         reasons.push(reason.into());
     }
     if !replica.alarms.is_empty() {
-        reasons.push(text!("{by} reported a high threat level", by = replica.alarms));
+        reasons.push(named_text!(names, "{by} reported a high threat level", by = replica.alarms));
     }
 
     let step = match replica.threat {

@@ -7,35 +7,35 @@
 use quorumscope_core::protocols::hybrid::rounds::{self, LinkStatus};
 use quorumscope_core::protocols::hybrid::{Phase, ReplicaStatus};
 use quorumscope_core::quorum::ByzantineQuorum;
-use quorumscope_core::record::AnyHard;
+use quorumscope_core::record::{AnyHard, Names};
 use quorumscope_core::types::{NodeId, Term};
 
 use super::present::hybrid_status;
 use crate::presentation::view_model::{Board, SeatRow, Standing, Tally, TallyContext, Topic};
 use crate::protocols::pbft;
 use crate::protocols::replica::board::{batch_label, current_quorum, tally_board};
-use crate::text::text;
+use crate::text::{named_text, text};
 use crate::view::{NodeView, View};
 
 pub(super) fn board(view: &View, _: usize) -> Board {
-    tally_board(view, |node| Some(describe_activity(hybrid_status(node)?, node.status.leader)))
+    tally_board(view, |node, names| Some(describe_activity(hybrid_status(node)?, node.status.leader, names)))
 }
 
-fn describe_activity(replica: &ReplicaStatus, leader: Option<NodeId>) -> String {
+fn describe_activity(replica: &ReplicaStatus, leader: Option<NodeId>, names: &Names) -> String {
     match (replica.phase, &replica.bft, &replica.rounds) {
-        (Phase::Rounds, _, Some(rounds)) => describe_two_round_activity(rounds, leader),
+        (Phase::Rounds, _, Some(rounds)) => describe_two_round_activity(rounds, leader, names),
         (Phase::Rounds | Phase::Stopped, ..) => "switching: stopped, awaits the decision".into(),
         (Phase::Opened, ..) => "switching: fetches PBFT's initial state".into(),
-        (Phase::Bft, Some(bft), _) => text!("PBFT: {doing}", doing = pbft::tally::describe_activity(bft)),
+        (Phase::Bft, Some(bft), _) => text!("PBFT: {doing}", doing = pbft::tally::describe_activity(bft, names)),
         (Phase::Bft, None, _) => String::new(),
     }
 }
 
-fn describe_two_round_activity(rounds: &rounds::ReplicaStatus, leader: Option<NodeId>) -> String {
+fn describe_two_round_activity(rounds: &rounds::ReplicaStatus, leader: Option<NodeId>, names: &Names) -> String {
     match (rounds.wishes, leader) {
         (Some(term), _) => text!("two-round, requests term {term}", term = term.0),
         (None, Some(leader)) if rounds.active => {
-            text!("two-round, term {term}, leader {leader}", term = rounds.term.0, leader)
+            named_text!(names, "two-round, term {term}, leader {leader}", term = rounds.term.0, leader)
         }
         (None, _) => text!("two-round, waits for term {term} to start", term = rounds.term.0),
     }

@@ -5,13 +5,13 @@
 
 use quorumscope_core::protocols::paxos::{HardState, Vote};
 use quorumscope_core::quorum::majority;
-use quorumscope_core::record::AnyHard;
+use quorumscope_core::record::{AnyHard, Names};
 use quorumscope_core::types::{LogIndex, NodeId};
 
 use super::present::paxos_status;
 use crate::presentation::explanation::committed::CommitSupport;
 use crate::presentation::view_model::{self, Board, Cell, Heading, Row, Table, VoteProgress, is_running};
-use crate::text::text;
+use crate::text::{named_text, text};
 use crate::view::{NodeView, View};
 
 const LEGEND: &str = "A cell shows an accepted value and its ballot. Dashed: not on disk yet. Filled: the node knows \
@@ -26,8 +26,13 @@ pub(super) fn instance_table(view: &View, max_instances: usize) -> Board {
     let mut rows = Vec::new();
     for (id, node) in &view.nodes {
         let ballot = paxos_hard_state(node.hard.as_ref()).map(|hard| hard.promised).filter(|ballot| ballot.round.0 > 0);
-        let cells = instances().map(|instance| instance_cell(node, instance)).collect();
-        rows.push(Row { node: *id, up: is_running(node), note: text!("promised {ballot}", ballot), cells });
+        let cells = instances().map(|instance| instance_cell(node, instance, &view.names)).collect();
+        rows.push(Row {
+            node: *id,
+            up: is_running(node),
+            note: named_text!(&view.names, "promised {ballot}", ballot),
+            cells,
+        });
     }
     Board::Table(Table { legend: LEGEND, columns, rows })
 }
@@ -45,10 +50,10 @@ fn accepted_votes(node: &NodeView) -> &[Vote] {
 }
 
 /// An acceptor's promise, and its vote in the newest instance. A chosen value replaces the vote.
-pub(super) fn node_notes(node: &NodeView) -> Vec<String> {
+pub(super) fn node_notes(node: &NodeView, names: &Names) -> Vec<String> {
     let state = paxos_hard_state(node.hard.as_ref());
     let promise = match state.map(|state| state.promised).filter(|ballot| ballot.round.0 > 0) {
-        Some(ballot) => text!("promised {ballot}", ballot),
+        Some(ballot) => named_text!(names, "promised {ballot}", ballot),
         None => "no promise".into(),
     };
 
@@ -56,7 +61,7 @@ pub(super) fn node_notes(node: &NodeView) -> Vec<String> {
     let vote = votes.iter().filter(|vote| vote.value.index > node.last_index()).max_by_key(|vote| vote.value.index);
     let entry = vote.map(|vote| &vote.value).or(node.log.last());
     let instance = entry.map_or(node.last_index(), |entry| entry.index);
-    let value = entry.map(|entry| view_model::entry_display(entry.borrowed()).label);
+    let value = entry.map(|entry| view_model::entry_display(entry.borrowed(), names).label);
     let ballot = vote.map(|vote| vote.ballot);
 
     let template = match (instance.0, &value, ballot) {
@@ -67,7 +72,7 @@ pub(super) fn node_notes(node: &NodeView) -> Vec<String> {
         (1, _, None) => "learned {value}",
         (_, _, None) => "learned #{instance}: {value}",
     };
-    vec![promise, text!(template, instance = instance.0, value, ballot)]
+    vec![promise, named_text!(names, template, instance = instance.0, value, ballot)]
 }
 
 /// The acceptors that durably hold an instance's value: those that voted in the ballot with the most votes, and those
@@ -98,7 +103,7 @@ pub(super) fn chosen_caption(view: &View, instance: LogIndex) -> Option<String> 
             &durable_vote(view.nodes.get(&holder)?, instance)?.value
         }
     };
-    Some(text!("{value} is chosen", value = view_model::entry_display(entry.borrowed()).label))
+    Some(text!("{value} is chosen", value = view_model::entry_display(entry.borrowed(), &view.names).label))
 }
 
 fn paxos_hard_state(hard: Option<&AnyHard>) -> Option<&HardState> {
@@ -125,7 +130,7 @@ fn instance_heading(view: &View, instance: LogIndex) -> Heading {
     } else {
         (VoteProgress::Open, "not chosen")
     };
-    Heading { label: instance.to_string(), state: text!(state, by = informed_nodes), progress }
+    Heading { label: instance.to_string(), state: named_text!(&view.names, state, by = informed_nodes), progress }
 }
 
 /// The oracle reports instances in order. After a gap, the board counts the votes of the current voters.
@@ -137,7 +142,7 @@ fn is_chosen_after_gap(view: &View, instance: LogIndex) -> bool {
     instance.0 > view.decided.len() as u64 + 1 && ballots().any(has_quorum)
 }
 
-fn instance_cell(node: &NodeView, instance: LogIndex) -> Cell {
+fn instance_cell(node: &NodeView, instance: LogIndex, names: &Names) -> Cell {
     let vote = paxos_hard_state(node.hard.as_ref()).and_then(|hard| hard.vote(instance));
     let entry = node.entry(instance).or(vote.map(|vote| &vote.value));
     let (progress, label_template, description_template) = match (entry, knows_chosen_value(node, instance)) {
@@ -150,12 +155,12 @@ fn instance_cell(node: &NodeView, instance: LogIndex) -> Cell {
             (progress, "{value} @{ballot}", "accepted {value} in ballot {ballot}")
         }
     };
-    let value = entry.map(|entry| view_model::entry_display(entry.borrowed()).label);
+    let value = entry.map(|entry| view_model::entry_display(entry.borrowed(), names).label);
     let ballot = vote.map(|vote| vote.ballot);
     let term = ballot.map(|ballot| ballot.round).or(entry.map(|entry| entry.term));
     Cell {
-        text: text!(label_template, value, ballot),
-        description: text!(description_template, value, ballot),
+        text: named_text!(names, label_template, value, ballot),
+        description: named_text!(names, description_template, value, ballot),
         term,
         progress,
     }

@@ -10,13 +10,14 @@ use quorumscope_core::log::Log;
 use quorumscope_core::membership::Membership;
 use quorumscope_core::protocols::paxos::{Vote, log_time_after};
 use quorumscope_core::quorum::majority;
-use quorumscope_core::record::{AnyHard, Role};
+use quorumscope_core::record::{AnyHard, Names, Role};
 use quorumscope_core::types::{Digest, LogIndex, NodeId, Term, Time};
 
 use crate::check::early::{CommittedLog, RequestKey};
 use crate::check::execution::{Execution, describe, describe_both, describe_content};
 use crate::check::property::{COMMIT_IS_DECIDED, DECIDED_IS_FINAL};
 use crate::check::{AfterStep, ByzantineChecks, Checks, StoredLog};
+use crate::text::TemplateValue as _;
 use crate::view::Violation;
 
 const TERM_NOUN: &str = "ballot";
@@ -88,26 +89,32 @@ impl PaxosChecks {
         let mut chosen_votes = votes.iter().map(|(_, vote)| vote).filter(|vote| has_quorum(vote));
         let first = chosen_votes.next()?;
         if let Some(second) = chosen_votes.find(|vote| vote.value != first.value) {
-            let detail = describe_conflict(instance, first, second);
+            let detail = describe_conflict(instance, first, second, &self.execution.names);
             self.execution.report(at, None, (DECIDED_IS_FINAL, detail));
         }
         Some(Arc::clone(&first.value))
     }
 }
 
-fn describe_conflict(instance: u64, first: &Vote, second: &Vote) -> String {
-    let mut first_value = describe_content(&first.value);
-    let mut second_value = describe_content(&second.value);
+fn describe_conflict(instance: u64, first: &Vote, second: &Vote, names: &Names) -> String {
+    let mut first_value = describe_content(&first.value, names);
+    let mut second_value = describe_content(&second.value, names);
     if first_value == second_value {
-        (first_value, second_value) = describe_both(&first.value, &second.value, TERM_NOUN);
+        (first_value, second_value) = describe_both(&first.value, &second.value, TERM_NOUN, names);
     }
     format!(
         "instance {instance} chose {first_value} in ballot {}, but {second_value} in ballot {}",
-        first.ballot, second.ballot
+        first.ballot.format(names),
+        second.ballot.format(names)
     )
 }
 
 impl Checks for PaxosChecks {
+    fn set_names(&mut self, names: &Arc<Names>) {
+        self.execution.names = Arc::clone(names);
+        self.logs.set_names(names);
+    }
+
     fn on_request(&mut self, proposal: &Proposal) {
         self.logs.on_request(proposal);
     }
@@ -115,9 +122,12 @@ impl Checks for PaxosChecks {
     fn on_log_changed(&mut self, step: &AfterStep<'_>, truncate: Option<LogIndex>, append: &[Arc<Entry>]) {
         if let Some(entry) = append.iter().find(|entry| self.decided_entry(entry.index) != Some(entry)) {
             let node = step.node;
-            let value = describe(entry, TERM_NOUN);
+            let value = describe(entry, TERM_NOUN, &self.execution.names);
             let instance = entry.index;
-            let detail = format!("{node} learned {value} for instance {instance}, which is not the chosen value");
+            let detail = format!(
+                "{node} learned {value} for instance {instance}, which is not the chosen value",
+                node = self.execution.names.node(node)
+            );
             self.execution.report(step.at, Some(node), (COMMIT_IS_DECIDED, detail));
         }
         self.logs.on_log_changed(step, truncate, append);

@@ -2,6 +2,7 @@
 
 use quorumscope_core::protocol::ChangeRejection;
 use quorumscope_core::protocols::paxos::{Ballot, ChangeStage, Event, StepDownReason, ValueOrigin};
+use quorumscope_core::record::Names;
 use quorumscope_core::rules::Rule;
 
 use crate::presentation::describe::{Description, Rationale, RoleCause, Succession, bind};
@@ -36,8 +37,8 @@ const PHASE_BEGUN: usize = 0;
 const PHASE_COMPLETED: usize = 1;
 
 impl TemplateValue for Ballot {
-    fn text(&self) -> String {
-        self.to_string()
+    fn format(&self, names: &Names) -> String {
+        format!("{}.{}", self.round.0, names.node(self.node))
     }
 }
 
@@ -162,7 +163,7 @@ fn describe_membership_change<'a>(change: &ChangeStage, out: &'a mut Description
                     out.set_reason("earlier instances are still undecided")
                 }
                 ChangeRejection::NotCaughtUp(other) => bind!(out, other).set_reason("{other} has not caught up"),
-                ChangeRejection::Invalid(reason) => bind!(out, reason = reason.to_string()),
+                ChangeRejection::Invalid(reason) => bind!(out, reason),
             };
             out.set_sentence("{node} rejected the membership change: {reason}.")
                 .set_headline("{node} rejected the membership change")

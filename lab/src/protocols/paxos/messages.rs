@@ -1,10 +1,11 @@
 //! Display data for Multi-Paxos messages.
 
 use quorumscope_core::protocols::paxos::{Body, Message, Vote};
+use quorumscope_core::record::Names;
 
 use crate::presentation::view_model::kinds::FillStyle;
 use crate::presentation::view_model::{self, MessageDisplay, MessageKind, MessageStyle};
-use crate::text::{Count, text, values};
+use crate::text::{Count, TemplateValue as _, named_text, values};
 
 const PREPARE: &MessageStyle = &MessageStyle { fill: FillStyle::Filled, label: "prepare" };
 pub(crate) const PROMISE: &MessageStyle = &MessageStyle { fill: FillStyle::Response, label: "promise" };
@@ -12,7 +13,7 @@ const ACCEPT: &MessageStyle = &MessageStyle { fill: FillStyle::Filled, label: "a
 const ACCEPTED: &MessageStyle = &MessageStyle { fill: FillStyle::Response, label: "accepted" };
 const CHOSEN: &MessageStyle = &MessageStyle { fill: FillStyle::Hollow, label: "chosen" };
 
-pub(crate) fn display(message: &Message) -> MessageDisplay {
+pub(crate) fn display(message: &Message, names: &Names) -> MessageDisplay {
     use MessageKind::{Heartbeat, ProtocolSpecific, Query, Snapshot};
     let Message { ballot, chosen, body } = message;
     let (kind, name, summary) = match body {
@@ -43,12 +44,15 @@ pub(crate) fn display(message: &Message) -> MessageDisplay {
         Body::Chunk { .. } => (Snapshot, "Snapshot {index}", "{from} sends {to} a snapshot chunk"),
     };
 
-    let display = kind.display("", values![ballot, chosen]).with_term(ballot.round).with_summary(summary);
+    let display =
+        kind.display("", values![ballot = ballot.format(names), chosen]).with_term(ballot.round).with_summary(summary);
     let display = match body {
         Body::Prepare | Body::Chosen | Body::Fetch { .. } => display,
-        Body::Promise(votes) => display.with_fields(values![votes = votes_text(votes)]).with_outcome(true),
-        Body::Accept(value) => display
-            .with_fields(values![instance = value.index, value = view_model::entry_display(value.borrowed()).label]),
+        Body::Promise(votes) => display.with_fields(values![votes = votes_text(votes, names)]).with_outcome(true),
+        Body::Accept(value) => display.with_fields(values![
+            instance = value.index,
+            value = view_model::entry_display(value.borrowed(), names).label
+        ]),
         Body::Accepted(instance) => display.with_fields(values![instance]).with_outcome(true),
         Body::Rejected => display.with_outcome(false),
         Body::Heartbeat(beat) | Body::HeartbeatReply { beat, .. } => display.with_fields(values![beat]),
@@ -61,20 +65,21 @@ pub(crate) fn display(message: &Message) -> MessageDisplay {
 }
 
 /// Lists the votes of a promise, or returns `None` if there are none.
-fn votes_text(votes: &[Vote]) -> Option<String> {
+fn votes_text(votes: &[Vote], names: &Names) -> Option<String> {
     let (first, later_votes) = votes.split_first()?;
-    let mut list = vote_text(first);
+    let mut list = vote_text(first, names);
     for vote in later_votes {
         list.push_str(", ");
-        list.push_str(&vote_text(vote));
+        list.push_str(&vote_text(vote, names));
     }
     Some(list)
 }
 
-fn vote_text(Vote { ballot, value }: &Vote) -> String {
-    text!(
+fn vote_text(Vote { ballot, value }: &Vote, names: &Names) -> String {
+    named_text!(
+        names,
         "{value} for instance {instance} in {ballot}",
-        value = view_model::entry_display(value.borrowed()).label,
+        value = view_model::entry_display(value.borrowed(), names).label,
         instance = value.index,
         ballot
     )

@@ -6,12 +6,12 @@ use quorumscope_core::record::{AnyHard, AnyMessage};
 use quorumscope_core::types::NodeId;
 
 use crate::presentation::view_model::{MessageContext, MessageLabel, NodeSet, newest_command_holders};
-use crate::text::text;
+use crate::text::named_text;
 use crate::view::{NodeView, View};
 
 pub(super) fn message_label(message: &AnyMessage, context: MessageContext<'_>) -> Option<MessageLabel> {
     let AnyMessage::Paxos(Message { ballot, body, .. }) = message else { return None };
-    let label_with_ballot = |template| MessageLabel::named(text!(template, ballot));
+    let label_with_ballot = |template| MessageLabel::named(named_text!(&context.view.names, template, ballot));
     Some(match body {
         Body::Promise(votes) => label_with_ballot("Promise {ballot}")
             .with_entries(votes.iter().map(value_with_vote_round), context.sender_log().as_ref()),
@@ -55,7 +55,11 @@ pub(super) fn node_sets(view: &View) -> Vec<NodeSet> {
     let has_chosen = view.nodes.values().any(|node| node.log.last().is_some_and(|entry| entry.term == ballot.round));
     if !has_vote && !has_chosen {
         let nodes: Vec<NodeId> = acceptors().filter(|(_, hard)| hard.promised == ballot).map(|(id, _)| id).collect();
-        sets.push(NodeSet { nodes, predicate: text!("promised {ballot}", ballot), term: Some(ballot.round) });
+        sets.push(NodeSet {
+            nodes,
+            predicate: named_text!(&view.names, "promised {ballot}", ballot),
+            term: Some(ballot.round),
+        });
     }
     sets
 }

@@ -10,13 +10,18 @@ use quorumscope_core::types::Sequence;
 use super::picture::paxos_hard_state;
 use super::present::paxos_status;
 use crate::presentation::view_model::{Seat, Standing, Tally, TallyContext, Topic, entry_display};
-use crate::text::text;
+use crate::text::{named_text, text};
 
 pub(super) fn proposer_tally(context: TallyContext<'_>) -> Option<Tally> {
     if context.node.status.role == Role::Leader {
         return accept_tally(context);
     }
-    let subject = text!("ballot {round}.{proposer}", round = context.node.status.term, proposer = context.id);
+    let subject = named_text!(
+        &context.view.names,
+        "ballot {round}.{proposer}",
+        round = context.node.status.term,
+        proposer = context.id
+    );
     context.candidate_tally(subject, "promises")
 }
 
@@ -32,7 +37,7 @@ fn accept_tally(context: TallyContext<'_>) -> Option<Tally> {
         Some(vote) => (vote.value.index, Some(&vote.value)),
         None => (status.commit, node.entry(status.commit)),
     };
-    let label = value.map(|value| entry_display(value.borrowed()).label).unwrap_or_default();
+    let label = value.map(|value| entry_display(value.borrowed(), &context.view.names).label).unwrap_or_default();
     let subject = if label.is_empty() { text!("instance {instance}", instance = instance.0) } else { label };
 
     let mut tally = Tally::of_candidate(subject, "accepts", status.term, members, &status.votes, is_weakened);

@@ -1,6 +1,6 @@
 //! Tests that the board and the texts match a run of Multi-Paxos.
 
-use quorumscope_core::record::Record;
+use quorumscope_core::record::{Names, Record};
 use quorumscope_core::types::Time;
 
 use crate::presentation::explanation::explain;
@@ -58,7 +58,7 @@ fn explanations_are_complete_and_never_cite_raft() {
         let records = run_to_end(&generate(ProtocolName::Paxos, 5, seed, &Profile::Heavy.plan(), SHORTEST_RUN, &[]));
         let lookup = |id| records.binary_search_by_key(&id, |record| record.id).ok().map(|index| &records[index]);
         for record in &records {
-            let explanation = explain(record, ProtocolName::Paxos, lookup);
+            let explanation = explain(record, ProtocolName::Paxos, lookup, Names::NONE);
             assert!(!explanation.sentence.is_empty() && !explanation.sentence.contains('{'), "{explanation:?}");
             assert!(!explanation.paper.contains("Raft"), "{explanation:?}");
         }
@@ -70,7 +70,8 @@ fn event_list_says_chosen_not_committed() {
     let records = run_to_end(
         &Scenario::from_toml(include_str!("../../../../scenarios/paxos-chosen-unknown.toml")).expect("a scenario"),
     );
-    let lines = records.iter().filter_map(|record| narrate::event_line(record, ProtocolName::Paxos, |_| None));
+    let lines =
+        records.iter().filter_map(|record| narrate::event_line(record, ProtocolName::Paxos, |_| None, Names::NONE));
     let lines: Vec<String> = lines.map(|line| line.text).collect();
     assert!(lines.contains(&"instance 2 is chosen".into()), "{lines:?}");
     assert!(!lines.concat().contains("committed"), "{lines:?}");

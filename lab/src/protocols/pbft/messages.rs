@@ -2,13 +2,14 @@
 
 use quorumscope_core::crypto::Hash256;
 use quorumscope_core::protocols::pbft::{self, Message};
+use quorumscope_core::record::Names;
 use quorumscope_core::types::Sequence;
 
 use crate::presentation::view_model::{MessageDisplay, MessageKind, VoteTag};
 use crate::protocols::replica::messages as shared;
-use crate::text::{Count, TemplateValue as _, values};
+use crate::text::{Count, PlainValue as _, format_nodes, values};
 
-pub(crate) fn display(message: &Message) -> MessageDisplay {
+pub(crate) fn display(message: &Message, names: &Names) -> MessageDisplay {
     match message {
         Message::Requests(relayed) => {
             shared::display_forwarded_requests(relayed.bundles.iter().map(|bundle| bundle.proposals().len()).sum())
@@ -30,7 +31,7 @@ pub(crate) fn display(message: &Message) -> MessageDisplay {
             MessageKind::ViewChange
                 .display(
                     "View-change {v}",
-                    values![v = change.view, n = change.low(), P = prepared, i = change.replica],
+                    values![v = change.view, n = change.low(), P = prepared, i = names.node(change.replica)],
                 )
                 .with_short_name("View-change")
                 .with_term(change.view)
@@ -40,7 +41,10 @@ pub(crate) fn display(message: &Message) -> MessageDisplay {
             let senders: Vec<_> = new_view.view_changes.iter().map(|change| change.replica).collect();
             let assigned_sequences = format_sequences(new_view.pre_prepares.iter().map(|assigned| assigned.sequence));
             MessageKind::NewView
-                .display("New-view {v}", values![v = new_view.view, V = senders, O = assigned_sequences])
+                .display(
+                    "New-view {v}",
+                    values![v = new_view.view, V = format_nodes(&senders, names), O = assigned_sequences],
+                )
                 .with_short_name("New-view")
                 .with_term(new_view.view)
                 .with_summary("{from} shows {to} that view {v} begins")
@@ -60,14 +64,14 @@ pub(crate) fn display(message: &Message) -> MessageDisplay {
         }
         Message::FetchChunk(request) => shared::display_chunk_request(request),
         Message::Chunk(chunk) => shared::display_chunk(chunk),
-        Message::Evidence(evidence) => shared::display_evidence(evidence),
+        Message::Evidence(evidence) => shared::display_evidence(evidence, names),
         Message::Probe(probe) => shared::display_probe(probe),
         Message::Complaint(view) => MessageKind::ViewChange
             .display("Complaint about view {v}", values![v = *view])
             .with_term(*view)
             .with_summary("{from} tells {to} that the primary of view {v} is slow"),
         Message::Epoch(message) => shared::display_epoch_message(message),
-        Message::Later { epoch, message } => display(message).with_fields(values![epoch]),
+        Message::Later { epoch, message } => display(message, names).with_fields(values![epoch]),
     }
 }
 

@@ -9,6 +9,7 @@
 use quorumscope_core::crypto::Hash256;
 use quorumscope_core::protocols::pbft::{CommitCertificate, HardState, Phase, ReplicaStatus, SlotStatus};
 use quorumscope_core::quorum::ByzantineQuorum;
+use quorumscope_core::record::Names;
 use quorumscope_core::replica::Certificate;
 use quorumscope_core::types::{NodeId, Sequence, Term};
 
@@ -18,17 +19,19 @@ use crate::presentation::view_model::{
     Board, Seat, SeatRow, Standing, Tally, TallyContext, Topic, VotePhase, signed_hash_label,
 };
 use crate::protocols::replica::board::{current_quorum, tally_board};
-use crate::text::text;
+use crate::text::{named_text, text};
 use crate::view::{NodeView, View};
 
 pub(super) fn board(view: &View, _: usize) -> Board {
-    tally_board(view, |node| Some(describe_activity(node.status.detail.as_deref()?.pbft()?)))
+    tally_board(view, |node, names| Some(describe_activity(node.status.detail.as_deref()?.pbft()?, names)))
 }
 
 /// Describes the replica's current activity.
-pub(crate) fn describe_activity(replica: &ReplicaStatus) -> String {
+pub(crate) fn describe_activity(replica: &ReplicaStatus, names: &Names) -> String {
     match replica.phase {
-        Phase::Normal => text!("view {view}, primary {primary}", view = replica.view, primary = replica.primary),
+        Phase::Normal => {
+            named_text!(names, "view {view}, primary {primary}", view = replica.view, primary = replica.primary)
+        }
         Phase::ViewChange => text!("changing to view {view}", view = replica.view),
         Phase::StateTransfer => "fetching a checkpoint".into(),
     }

@@ -19,7 +19,8 @@ pub(crate) fn list_variables(view: &View, node: &NodeView) -> Vec<(String, Strin
     };
 
     let mut variables = Vec::new();
-    let mut add_variable = |name: &str, value: &dyn TemplateValue| variables.push((name.into(), value.text()));
+    let mut add_variable =
+        |name: &str, value: &dyn TemplateValue| variables.push((name.into(), value.format(&view.names)));
     add_variable("view v", &replica.view);
     add_variable("mode", &mode);
     add_variable("primary", &replica.primary);

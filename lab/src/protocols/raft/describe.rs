@@ -16,7 +16,7 @@ use crate::presentation::operator::OperatorOutcome;
 use crate::presentation::record::EARLY_ACK;
 use crate::presentation::timeline::MarkKind;
 use crate::text::Count::{Bytes, Entries, Reads, Votes};
-use crate::text::{format_entry_of_term, format_entry_range, format_index_and_term, format_nodes, text};
+use crate::text::{format_entry_of_term, format_entry_range, format_index_and_term, text};
 
 /// The index of the only phase of `Track::ENTRY`.
 const REPLICATE_PHASE: usize = 0;
@@ -31,7 +31,7 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
             .set_sentence("{node} started from its store: term {term}, {vote}, last entry at index {index}.")
             .set_rationale(rationale::PERSISTENT)
             .show_value("currentTerm", term)
-            .show_value("votedFor", &format_nodes(voted_for.as_slice()))
+            .show_value("votedFor", &Vec::from_iter(voted_for.iter().copied()))
             .show_value("last index", last_index)
             .set_role_cause(RoleCause::Recovery),
         Event::ElectionTimerSet { timeout, reason } => reasons::describe_timer_reset(*reason, bind!(out, timeout))
@@ -55,7 +55,7 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
         Event::BecameFollower { term, leader, reason } => {
             reasons::describe_becoming_follower(*reason, *leader, bind!(out, term))
                 .show_value("currentTerm", term)
-                .show_value("known leader", &format_nodes(leader.as_slice()))
+                .show_value("known leader", &Vec::from_iter(leader.iter().copied()))
                 .set_role_cause(RoleCause::Change)
         }
         Event::BecamePreCandidate { prospective } => bind!(out, term = prospective)

@@ -7,10 +7,11 @@ use quorumscope_core::event::{FollowerReason, IgnoreReason, TimerReason, VoteRej
 use quorumscope_core::membership::InvalidMembershipChange;
 use quorumscope_core::membership::Membership;
 use quorumscope_core::protocol::ReadConsistency;
+use quorumscope_core::record::Names;
 use quorumscope_core::types::{LogIndex, NodeId, TimeDelta};
 
 fn explain(node: NodeId, event: &Event) -> Explanation {
-    let mut out = Description::with_text(node);
+    let mut out = Description::with_text(node, Names::NONE);
     describe(event, &mut out);
     out.to_explanation()
 }

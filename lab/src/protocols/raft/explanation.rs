@@ -13,7 +13,7 @@ use super::rationale;
 use crate::presentation::describe::{Description, bind};
 use crate::presentation::explanation::Records;
 use crate::presentation::explanation::committed::CommitSupport;
-use crate::text::{format_entry_of_term, text};
+use crate::text::{format_entry_of_term, named_text};
 use crate::view::View;
 
 /// The members that hold an entry.
@@ -63,7 +63,7 @@ fn count_copies(view: &View, index: LogIndex, term: Term, out: &mut Description)
 }
 
 pub(super) fn commit_support(_: Records<'_, '_>, view: &View, index: LogIndex, term: Term) -> CommitSupport {
-    let mut out = Description::with_text(NodeId::default());
+    let mut out = Description::with_text(NodeId::default(), &view.names);
     let copies = count_copies(view, index, term, &mut out);
     let template = if copies.is_joint {
         "on {have} of {of} new and {old_have} of {old_of} old disks"
@@ -179,7 +179,7 @@ pub(super) fn explain_uncommitted(view: &View, index: LogIndex, term: Term, out:
     ];
     for (is_relevant, nodes, template) in &notes {
         if *is_relevant && !nodes.is_empty() {
-            out.add_sentence(&text!(template, nodes));
+            out.add_sentence(&named_text!(&view.names, template, nodes));
         }
     }
     if copies.is_joint {

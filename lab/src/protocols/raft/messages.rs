@@ -4,16 +4,17 @@ use quorumscope_core::protocols::raft::{
     AppendEntries, AppendEntriesReply, AppendOutcome, InstallOutcome, InstallSnapshot, InstallSnapshotReply, Message,
     Relay, RequestVote, RequestVoteReply,
 };
+use quorumscope_core::record::Names;
 use quorumscope_core::types::LogIndex;
 
 use crate::presentation::view_model::{MessageDisplay, MessageKind, entry_display};
 use crate::text::Count::Bytes;
-use crate::text::{format_entry_range, format_index_and_term, text, values};
+use crate::text::{TemplateValue as _, format_entry_range, format_index_and_term, text, values};
 
 const HEARTBEAT_SUMMARY: &str = "{from} tells {to} that it still leads term {term}";
 const NEWER_TERM_SUMMARY: &str = "{from} tells {to} that term {term} has begun";
 
-pub(crate) fn display(message: &Message) -> MessageDisplay {
+pub(crate) fn display(message: &Message, names: &Names) -> MessageDisplay {
     match message {
         Message::PreVote(request) => display_vote_request(MessageKind::PreVoteRequest, "PreVote t{term}", request)
             .with_short_name("PreVote")
@@ -33,10 +34,14 @@ pub(crate) fn display(message: &Message) -> MessageDisplay {
         }
         Message::RequestVoteReply(reply) => display_vote_reply(MessageKind::VoteReply, "RequestVote denied", reply)
             .with_summary("{from} denies {to} its vote, and is in term {term}"),
-        Message::AppendEntries(request) => display_append(request),
-        Message::FeedEdge(feed) => display_append(&feed.append).with_fields(values![subscription = feed.subscription]),
-        Message::Relayed(relayed) => display_append(&relayed.append).with_fields(values![leader = relayed.leader]),
-        Message::Relay(request) => display_relay(request),
+        Message::AppendEntries(request) => display_append(request, names),
+        Message::FeedEdge(feed) => {
+            display_append(&feed.append, names).with_fields(values![subscription = feed.subscription])
+        }
+        Message::Relayed(relayed) => {
+            display_append(&relayed.append, names).with_fields(values![leader = names.node(relayed.leader)])
+        }
+        Message::Relay(request) => display_relay(request, names),
         Message::AppendEntriesReply(reply) => display_append_reply(reply),
         Message::InstallSnapshot(chunk) => display_snapshot_chunk(chunk),
         Message::InstallSnapshotReply(reply) => display_snapshot_reply(reply),
@@ -76,13 +81,12 @@ fn display_vote_reply(kind: MessageKind, name: &str, reply: &RequestVoteReply) -
     kind.display(name, values![term, voteGranted = vote_granted]).with_term(term).with_outcome(vote_granted)
 }
 
-fn display_append(append: &AppendEntries) -> MessageDisplay {
+fn display_append(append: &AppendEntries, names: &Names) -> MessageDisplay {
     /// The maximum number of entries to list.
     const MAX_LISTED_ENTRIES: usize = 8;
-    let labels = append
-        .entries
-        .iter()
-        .map(|entry| format!("{} {}", format_index_and_term(entry.index, entry.term), entry_display(entry).label));
+    let labels = append.entries.iter().map(|entry| {
+        format!("{} {}", format_index_and_term(entry.index, entry.term), entry_display(entry, names).label)
+    });
     let mut entry_list: Vec<String> = labels.take(MAX_LISTED_ENTRIES).collect();
     if append.entries.len() > MAX_LISTED_ENTRIES {
         entry_list.push(format!("+{}", append.entries.len() - MAX_LISTED_ENTRIES));
@@ -111,10 +115,10 @@ fn display_append(append: &AppendEntries) -> MessageDisplay {
         .with_fields(values![entries = entry_list, leaderCommit = append.leader_commit, round = append.round])
 }
 
-fn display_relay(Relay { to, append, last, .. }: &Relay) -> MessageDisplay {
+fn display_relay(Relay { to, append, last, .. }: &Relay, names: &Names) -> MessageDisplay {
     let entries = format!("{}–{}", append.prev_log_index.next(), last.index);
     MessageKind::Heartbeat
-        .display("send {entries} to {to}", values![term = append.term, to, entries])
+        .display("send {entries} to {to}", values![term = append.term, to = to.format(names), entries])
         .with_fields(&[("last term", &last.term), ("leaderCommit", &append.leader_commit), ("round", &append.round)])
         .with_term(append.term)
 }

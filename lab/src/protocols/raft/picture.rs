@@ -5,7 +5,7 @@ use quorumscope_core::record::{AnyHard, AnyMessage, Endpoint, Progress};
 use quorumscope_core::types::{LogIndex, NodeId};
 
 use crate::presentation::view_model::{MessageContext, MessageLabel, NodeSet, newest_command_holders};
-use crate::text::text;
+use crate::text::named_text;
 use crate::view::{Content, MessageView, NodeView, View};
 
 pub(super) fn message_label(message: &AnyMessage, context: MessageContext<'_>) -> Option<MessageLabel> {
@@ -76,7 +76,11 @@ pub(super) fn node_sets(view: &View) -> Vec<NodeSet> {
         };
         let nodes: Vec<NodeId> = view.nodes.iter().filter(|(_, node)| has_voted(node)).map(|(id, _)| *id).collect();
         if !nodes.is_empty() {
-            sets.push(NodeSet { nodes, predicate: text!("voted for {candidate}", candidate), term: Some(term) });
+            sets.push(NodeSet {
+                nodes,
+                predicate: named_text!(&view.names, "voted for {candidate}", candidate),
+                term: Some(term),
+            });
         }
     }
     sets

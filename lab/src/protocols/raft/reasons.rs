@@ -12,16 +12,12 @@ use quorumscope_core::types::{LogIndex, NodeId, Term};
 use super::rationale;
 use crate::presentation::describe::{Description, Succession, bind};
 use crate::presentation::members::MemberStatus;
-use crate::text::{Count, TemplateValue, format_entry_of_term, format_index_and_term, format_nodes, text};
+use crate::text::{Count, PlainValue as _, format_entry_of_term, format_index_and_term, plain_value, text};
 
-impl TemplateValue for Limit {
-    fn text(&self) -> String {
-        match *self {
-            Self::Entries(count) => Count::Entries(count.into()).text(),
-            Self::Bytes(count) => Count::Bytes(count.into()).text(),
-        }
-    }
-}
+plain_value!(Limit, |limit| match *limit {
+    Self::Entries(count) => Count::Entries(count.into()).text(),
+    Self::Bytes(count) => Count::Bytes(count.into()).text(),
+});
 
 pub(super) fn describe_timer_reset(reason: TimerReason, out: &mut Description) -> &mut Description {
     out.set_sentence("{node} set its election timer to {timeout} because {reason}.");
@@ -187,7 +183,7 @@ pub(super) fn describe_own_membership<'a>(members: &Membership, out: &'a mut Des
 
 pub(super) fn describe_change_rejection(rejection: ChangeRejection, out: &mut Description) -> &mut Description {
     match rejection {
-        ChangeRejection::NotLeader { leader } => bind!(out, leader = format_nodes(leader.as_slice()))
+        ChangeRejection::NotLeader { leader } => bind!(out, leader = Vec::from_iter(leader.iter().copied()))
             .set_reason("it is not the leader (known leader: {leader})")
             .set_rationale(rationale::NOT_LEADER)
             .set_section("Raft §6; thesis §4.1, §4.3"),
@@ -203,7 +199,7 @@ pub(super) fn describe_change_rejection(rejection: ChangeRejection, out: &mut De
             .set_reason("{other} has not caught up")
             .set_rationale(rationale::CAUGHT_UP)
             .add_rules(&[Rule::PromoteCaughtUp]),
-        ChangeRejection::Invalid(reason) => bind!(out, reason = reason.to_string()),
+        ChangeRejection::Invalid(reason) => bind!(out, reason),
     }
 }
 

@@ -1,6 +1,6 @@
 //! A Raft node's state under the names of Figure 2, for the debugger.
 
-use crate::text::{TemplateValue, text};
+use crate::text::{PlainValue as _, TemplateValue, named_text, text};
 use crate::view::{NodeView, View};
 
 pub(crate) const PAPER: &str = include_str!("paper.toml");
@@ -8,10 +8,11 @@ pub(crate) const PAPER: &str = include_str!("paper.toml");
 /// The number of entries at the end of a log whose terms are listed.
 const LISTED_ENTRIES: usize = 12;
 
-pub(crate) fn list_variables(_: &View, node: &NodeView) -> Vec<(String, String)> {
+pub(crate) fn list_variables(view: &View, node: &NodeView) -> Vec<(String, String)> {
     let status = &node.status;
     let mut variables = Vec::new();
-    let mut add_variable = |name: &str, value: &dyn TemplateValue| variables.push((name.into(), value.text()));
+    let mut add_variable =
+        |name: &str, value: &dyn TemplateValue| variables.push((name.into(), value.format(&view.names)));
     add_variable("role", &status.role.name());
     add_variable("currentTerm", &status.term);
     add_variable("votedFor", &status.voted_for);
@@ -22,11 +23,14 @@ pub(crate) fn list_variables(_: &View, node: &NodeView) -> Vec<(String, String)>
     add_variable("commitIndex", &status.commit);
     add_variable("lastApplied", &status.applied);
     for (voter, is_granted) in &status.votes {
-        add_variable(&text!("vote of {voter}", voter), &if *is_granted { "granted" } else { "denied" });
+        add_variable(
+            &named_text!(&view.names, "vote of {voter}", voter),
+            &if *is_granted { "granted" } else { "denied" },
+        );
     }
     for progress in &status.progress {
-        add_variable(&text!("nextIndex[{node}]", node = progress.node), &progress.next);
-        add_variable(&text!("matchIndex[{node}]", node = progress.node), &progress.matched);
+        add_variable(&named_text!(&view.names, "nextIndex[{node}]", node = progress.node), &progress.next);
+        add_variable(&named_text!(&view.names, "matchIndex[{node}]", node = progress.node), &progress.matched);
     }
     variables
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use quorumscope_core::entry::{DurabilityClass, Entry, EntryKind, Tags};
 use quorumscope_core::membership::Membership;
-use quorumscope_core::record::{DropReason, Role};
+use quorumscope_core::record::{DropReason, Names, Role};
 use quorumscope_core::types::{ClientId, MonoTime, RequestNumber, Time, WallTime};
 
 use super::*;
@@ -46,7 +46,7 @@ fn dropped_message_names_endpoints_and_reason() {
         ),
     ];
     let lookup = |id| records.iter().find(|record| record.id == id);
-    let explanation = explain(&records[1], ProtocolName::Raft, lookup);
+    let explanation = explain(&records[1], ProtocolName::Raft, lookup, Names::NONE);
     assert_eq!(explanation.sentence, "“unknown” from n1 to c2 was lost: the link from n1 to c2 is cut.");
 }
 

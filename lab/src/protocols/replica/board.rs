@@ -1,6 +1,7 @@
 //! The parts of tallies and boards that the Byzantine protocols share.
 
 use quorumscope_core::quorum::ByzantineQuorum;
+use quorumscope_core::record::Names;
 use quorumscope_core::replica::Batch;
 use quorumscope_core::types::{LogIndex, Term};
 
@@ -8,15 +9,15 @@ use crate::presentation::members::MemberStatus;
 use crate::presentation::view_model::{
     Board, TallyContext, entry_display, is_running, member_status_label, summarize_requests,
 };
-use crate::text::{Count, TemplateValue as _, text};
+use crate::text::{Count, PlainValue as _, text};
 use crate::view::{NodeView, View};
 
 /// Builds the board of tallies. `describe_activity` is called for each running voter.
-pub(crate) fn tally_board(view: &View, describe_activity: fn(&NodeView) -> Option<String>) -> Board {
+pub(crate) fn tally_board(view: &View, describe_activity: fn(&NodeView, &Names) -> Option<String>) -> Board {
     let mut replicas = Vec::new();
     for (id, node) in &view.nodes {
         let epoch = node.epoch();
-        let activity = describe_activity(node).unwrap_or_default();
+        let activity = describe_activity(node, &view.names).unwrap_or_default();
         let description = match view.member_status(*id) {
             _ if !is_running(node) => "not running".into(),
             status @ (MemberStatus::Standby | MemberStatus::Retired) => member_status_label(status).into(),
@@ -47,7 +48,7 @@ pub(crate) fn batch_label(view: &View, batch: &Batch) -> String {
         return label;
     }
     match batch.entries(LogIndex::ZERO, Term(0)).iter().next() {
-        Some(first) => summarize_requests(&entry_display(first).label, batch.len()),
+        Some(first) => summarize_requests(&entry_display(first, &view.names).label, batch.len()),
         None => "null".into(),
     }
 }

@@ -2,6 +2,8 @@
 
 use quorumscope_core::membership::Membership;
 use quorumscope_core::quorum::ByzantineQuorum;
+use quorumscope_core::record::Names;
+use quorumscope_core::replica::epoch::change::InvalidChange;
 use quorumscope_core::replica::evidence::{Conviction, Offence};
 use quorumscope_core::replica::{epoch, evidence};
 use quorumscope_core::rules::Rule;
@@ -10,6 +12,7 @@ use quorumscope_core::types::{NodeId, Term};
 use crate::presentation::describe::{Description, Rationale, RoleCause, bind};
 use crate::presentation::lanes::Track;
 use crate::presentation::operator::OperatorOutcome;
+use crate::text::{TemplateValue, format_error_about};
 
 pub(crate) const BYZANTINE_REFERENCE: &str = "docs/reference/byzantine.md";
 pub(crate) const CHECKPOINT_PRINCIPLE: &str =
@@ -51,10 +54,19 @@ const END_PHASE: usize = 0;
 const LINK_PHASE: usize = 1;
 const EPOCH_BEGUN: usize = 2;
 
+impl TemplateValue for InvalidChange {
+    fn format(&self, names: &Names) -> String {
+        match *self {
+            Self::IsVoter(node) | Self::IsNoVoter(node) => format_error_about(node, self, names),
+            _ => self.to_string(),
+        }
+    }
+}
+
 pub(crate) fn describe_epoch_event(event: &epoch::Event, out: &mut Description) {
     use epoch::Event;
     match event {
-        Event::ChangeVoid { reason } => bind!(out, reason = reason.to_string())
+        Event::ChangeVoid { reason } => bind!(out, reason)
             .set_sentence("A membership change has no effect at {node}: {reason}.")
             .set_detail_line("{node}: a membership change has no effect: {reason}")
             .set_rationale(ONE_EPOCH)

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use quorumscope_core::record::Names;
 use quorumscope_core::replica::epoch::Message;
 use quorumscope_core::replica::evidence::{Evidence, Offence};
 use quorumscope_core::replica::{Bundle, Checkpoint, Chunk, FetchChunk, Probe};
@@ -32,8 +33,8 @@ pub(crate) fn display_epoch_message(message: &Message) -> MessageDisplay {
     }
 }
 
-pub(crate) fn display_evidence(evidence: &Evidence) -> MessageDisplay {
-    let against = evidence.culprit();
+pub(crate) fn display_evidence(evidence: &Evidence, names: &Names) -> MessageDisplay {
+    let against = names.node(evidence.culprit());
     let offence = evidence.offence().ok().map(Offence::name);
     MessageKind::Proof.display("Evidence against {against}", values![against, offence, instance = evidence.instance()])
 }

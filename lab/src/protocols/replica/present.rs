@@ -68,7 +68,7 @@ fn explain_committed(records: Records<'_, '_>, view: &View, index: LogIndex, ter
 
     match find_commit_proof(records, Some(out.node), index) {
         Some((Record { body: Body::Event(event), .. }, template)) => {
-            let mut certificate = Description::with_text(out.node);
+            let mut certificate = Description::with_text(out.node, &view.names);
             describe(event, &mut certificate);
             out.set_reason(&certificate.fill(template)).set_sentence("{reason}")
         }

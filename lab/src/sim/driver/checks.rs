@@ -88,8 +88,11 @@ impl DrivenNode {
         }
         let Some(peer) = world.node_index(loss.node) else { return };
         if world.is_checking && world.coverage.lost_disks == 0 && !world.is_byzantine(peer) {
-            let detail =
-                format!("{} is reported to have lost entry {}, but has kept its disk", loss.node, loss.acknowledged);
+            let detail = format!(
+                "{} is reported to have lost entry {}, but has kept its disk",
+                world.setup.names.node(loss.node),
+                loss.acknowledged
+            );
             world.report_violation(Some(self.index), None, READINESS, detail);
         }
     }
@@ -119,7 +122,8 @@ impl DrivenNode {
         if checks.ready_sweeps == MAX_READY_SWEEPS_BEHIND {
             let detail = format!(
                 "{} has been ready for 8 s without entry {}, which a quorum has applied",
-                node.id, checks.awaited_index
+                world.setup.names.node(node.id),
+                checks.awaited_index
             );
             world.report_violation(Some(self.index), None, READINESS, detail);
         }

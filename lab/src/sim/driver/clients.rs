@@ -26,7 +26,6 @@ use crate::adversary::pick;
 use crate::check::property::{LINEARIZABILITY, REJECTION_IS_FINAL};
 use crate::sim::client::SimOperation;
 use crate::sim::execute::tag;
-use crate::text::format_client;
 use crate::view::Liveness;
 
 /// The time that a response takes to reach its client. Without it, rejected operations could follow each other forever.
@@ -245,7 +244,8 @@ impl Call {
         let first = self.first_result.get_or_insert_with(|| outcome.clone());
         if world.is_checking && *first != outcome {
             let (client, _) = self.name;
-            let detail = format!("{}'s “{}” was applied twice", format_client(client), self.operation.operation);
+            let detail =
+                format!("{}'s “{}” was applied twice", world.setup.names.client(client), self.operation.operation);
             world.report_violation(Some(self.node), None, LINEARIZABILITY, detail);
         }
     }
@@ -255,7 +255,7 @@ impl Call {
             let (client, _) = self.name;
             let detail = format!(
                 "{}'s “{}” was reported as rejected, but was applied",
-                format_client(client),
+                world.setup.names.client(client),
                 self.operation.operation
             );
             world.report_violation(Some(self.node), None, REJECTION_IS_FINAL, detail);

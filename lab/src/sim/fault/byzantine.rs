@@ -41,7 +41,8 @@ impl<P: SimProtocol> World<P> {
         }
         if let Some(victim) = against.iter().find(|victim| !self.is_valid_victim(&byzantine, **victim)) {
             return Err(CommandError::Value(format!(
-                "cannot target {victim}: it is not an honest node or client in this run"
+                "cannot target {victim}: it is not an honest node or client in this run",
+                victim = self.setup.names.given_or_id(*victim)
             )));
         }
 

@@ -11,7 +11,7 @@ mod request;
 
 use std::hash::Hash;
 
-use quorumscope_core::record::{Body, Command, ConditionKind, Direction, Endpoint};
+use quorumscope_core::record::{Body, Command, ConditionKind, Direction, Endpoint, Names};
 use quorumscope_core::types::{NodeId, RecordId, TimeDelta};
 
 use super::execute::tag;
@@ -65,6 +65,17 @@ pub enum CommandError {
     /// An argument is invalid or out of range.
     #[error("{0}")]
     Value(String),
+}
+
+impl CommandError {
+    /// The error's message, which calls a node by its name.
+    #[must_use]
+    pub fn describe(&self, names: &Names) -> String {
+        match *self {
+            Self::WrongState { node, .. } | Self::NoTimer(node) => crate::text::format_error_about(node, self, names),
+            _ => self.to_string(),
+        }
+    }
 }
 
 fn describe_liveness(liveness: Liveness) -> &'static str {
@@ -126,7 +137,11 @@ impl<P: SimProtocol> World<P> {
                 self.record_condition(
                     Some(index),
                     ConditionKind::Skew,
-                    format!("clocks of {node} move forward by {} ms", format_millis(*by)),
+                    format!(
+                        "clocks of {node} move forward by {} ms",
+                        format_millis(*by),
+                        node = self.setup.names.node(*node)
+                    ),
                 );
             }
             Command::Jump { node, by, back } => self.jump_wall_clock(*node, *by, *back, command)?,
@@ -186,7 +201,11 @@ impl<P: SimProtocol> World<P> {
         let index = self.require_node(node)?;
         self.hash_command(command);
         self.links.respond_twice.push(Endpoint::Node(node));
-        self.record_condition(Some(index), ConditionKind::RespondTwice, format!("{node} sends each response twice"));
+        self.record_condition(
+            Some(index),
+            ConditionKind::RespondTwice,
+            format!("{node} sends each response twice", node = self.setup.names.node(node)),
+        );
         Ok(())
     }
 

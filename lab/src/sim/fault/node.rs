@@ -46,9 +46,11 @@ impl<P: SimProtocol> World<P> {
         let node = &mut self.nodes[index];
         let held_messages: Vec<_> = node.held_messages().map(|message| message.id).collect();
         if let Some(protocol) = node.protocol() {
+            let role = protocol.node_status().role;
             let commit = protocol.status_summary().commit;
             let term_in_memory = |index| protocol.log().term_at(index);
             node.commit_at_crash = last_committed_on_disk(&node.disk.image.log, commit, &term_in_memory);
+            node.role_at_crash = role;
         }
         node.liveness = Liveness::Crashed;
         if let Some(adversary) = &mut node.adversary {
@@ -136,8 +138,11 @@ impl<P: SimProtocol> World<P> {
             executor.act(|protocol, _| protocol.clock_skipped(skipped));
         }
 
-        let cause =
-            self.record_condition(Some(index), ConditionKind::Timeout, format!("the timer of {node} fires now"));
+        let cause = self.record_condition(
+            Some(index),
+            ConditionKind::Timeout,
+            format!("the timer of {node} fires now", node = self.setup.names.node(node)),
+        );
         self.nodes[index].timer_event = None;
         let timeout_record = self.recorder.emit(self.stamp(index, Some(cause)), || Body::DeadlineReached);
         self.step_node(index, timeout_record, Input::DeadlineReached);
@@ -177,7 +182,11 @@ impl<P: SimProtocol> World<P> {
         self.record_condition(
             Some(index),
             ConditionKind::Jump,
-            format!("the wall clock of {node} jumps {direction} by {} ms", format_millis(distance)),
+            format!(
+                "the wall clock of {node} jumps {direction} by {} ms",
+                format_millis(distance),
+                node = self.setup.names.node(node)
+            ),
         );
         Ok(())
     }
@@ -199,7 +208,11 @@ impl<P: SimProtocol> World<P> {
         self.record_condition(
             Some(index),
             ConditionKind::Drift,
-            format!("clocks of {node} run at {} % of true time", format_percent(rate_ppm)),
+            format!(
+                "clocks of {node} run at {} % of true time",
+                format_percent(rate_ppm),
+                node = self.setup.names.node(node)
+            ),
         );
         Ok(())
     }
@@ -222,9 +235,14 @@ impl<P: SimProtocol> World<P> {
         self.coverage.disk_faults += 1;
         let text = if speed == DiskSpeed::Hung {
             self.coverage.hung_disks += 1;
-            format!("the disk of {node} hangs")
+            format!("the disk of {node} hangs", node = self.setup.names.node(node))
         } else {
-            format!("disk of {node}: {} to {} ms", format_millis(latency.0), format_millis(latency.1))
+            format!(
+                "disk of {node}: {} to {} ms",
+                format_millis(latency.0),
+                format_millis(latency.1),
+                node = self.setup.names.node(node)
+            )
         };
         self.record_condition(Some(index), ConditionKind::DiskLatency(speed), text);
         Ok(())
@@ -234,8 +252,11 @@ impl<P: SimProtocol> World<P> {
         let index = self.require_liveness(node, &[Liveness::Crashed], "only a crashed node can lose its disk")?;
         self.hash_command(command);
         self.coverage.lost_disks += 1;
-        let loss_record =
-            self.record_condition(Some(index), ConditionKind::DiskLoss, format!("the disk of {node} is lost"));
+        let loss_record = self.record_condition(
+            Some(index),
+            ConditionKind::DiskLoss,
+            format!("the disk of {node} is lost", node = self.setup.names.node(node)),
+        );
         let stamp = self.stamp(index, Some(loss_record));
         let node = &mut self.nodes[index];
         node.disk.image = Arc::new(DiskImage::empty());

@@ -72,7 +72,11 @@ impl<P: SimProtocol> World<P> {
         let request_record = self.record_condition(
             Some(index),
             ConditionKind::Transfer,
-            format!("{from} is asked to transfer leadership to {to}"),
+            format!(
+                "{} is asked to transfer leadership to {to}",
+                self.setup.names.node(from),
+                to = self.setup.names.node(to)
+            ),
         );
         self.step_node(index, request_record, Input::TransferLeadership { to });
         Ok(())
@@ -98,7 +102,7 @@ impl<P: SimProtocol> World<P> {
         let request_record = self.record_condition(
             Some(index),
             ConditionKind::of_change(change),
-            text::format_membership_change(node, change),
+            text::format_membership_change(node, change, &self.setup.names),
         );
         self.watch_change(index, change);
         match epoch {
@@ -130,8 +134,12 @@ impl<P: SimProtocol> World<P> {
         }
         self.hash_command(command);
 
-        let names: Vec<String> = edges.iter().map(ToString::to_string).collect();
-        let text = format!("{node} is asked to subscribe edges {} to {}", names.join(", "), keys.join(", "));
+        let text = format!(
+            "{node} is asked to subscribe edges {} to {}",
+            self.setup.names.list(edges),
+            keys.join(", "),
+            node = self.setup.names.node(node)
+        );
         let request_record = self.record_condition(Some(index), ConditionKind::Subscription, text);
 
         let ranges: Vec<u64> = keys.iter().map(|key| range_of(key)).collect();

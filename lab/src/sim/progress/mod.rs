@@ -155,7 +155,7 @@ impl<P: SimProtocol> World<P> {
             running_clients: conditions.clients.len(),
             interval: conditions.sample_interval(),
             catch_up: conditions.catch_up_bound(),
-            checks: ProgressChecks::new(conditions.bounds()?, &self.sample(&replicas)),
+            checks: ProgressChecks::new(conditions.bounds()?, &self.sample(&replicas), &self.setup.names),
             replicas,
         }))
     }

@@ -8,7 +8,7 @@ use quorumscope_core::types::{NodeId, Time, TimeDelta};
 use quorumscope_lab::scenario::{Run, Scenario, Step, StepCommand};
 use quorumscope_lab::view::View;
 
-use super::{Challenge, Condition, Control, Move, node_names};
+use super::{Challenge, Condition, Control, Move};
 
 /// The maximum length of an attempt, including the moves that do not count.
 pub(super) const MAX_TURNS: usize = 200;
@@ -114,7 +114,7 @@ impl Challenge {
             });
         }
         if !next_move.nodes.iter().all(|node| selectable.contains(node)) {
-            return Err(format!("this move applies only to {}", node_names(selectable).join(", ")));
+            return Err(format!("this move applies only to {}", self.scenario.names().list(selectable)));
         }
         Ok(())
     }

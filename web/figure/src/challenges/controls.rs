@@ -43,9 +43,13 @@ impl MessageName {
     pub(super) fn read(words: &[&str], scenario: &Scenario) -> Result<Self, &'static str> {
         const SYNTAX_ERROR: &str = "expected a message's sender, receiver and optional position, such as n1 n2 2";
         let parse_endpoint = |word: &str| {
+            let named = scenario.names().find(word);
             let nodes = scenario.nodes.iter().map(|node| Endpoint::Node(*node));
             let clients = scenario.clients.iter().map(|client| Endpoint::Client(client.id));
-            nodes.chain(clients).find(|candidate| candidate.to_string() == word).ok_or(SYNTAX_ERROR)
+            nodes
+                .chain(clients)
+                .find(|candidate| candidate.to_string() == word || named == Some(*candidate))
+                .ok_or(SYNTAX_ERROR)
         };
         let (from, to, position) = match words {
             [from, to] => (from, to, 1),
@@ -72,7 +76,8 @@ impl Challenge {
             return self.label(next_move);
         };
         let verb = self.label(&Move::new(next_move.kind, Vec::new()));
-        format!("{verb} {} {}→{}", view_model::message_display(&message.content).name, message.from, message.to)
+        let name = view_model::message_display(&message.content, &view.names).name;
+        format!("{verb} {name} {}→{}", view.names.given_or_id(message.from), view.names.given_or_id(message.to))
     }
 
     /// Returns every move that is possible after `moves` have led to `view`. The cost is exponential in the number of

@@ -18,6 +18,7 @@ mod tests;
 use std::sync::{Arc, OnceLock};
 
 use quorumscope_core::internal::small_sort;
+use quorumscope_core::record::Endpoint;
 use quorumscope_core::types::{NodeId, Time, TimeDelta};
 use quorumscope_lab::scenario::{Fact, Scenario, Step, format_duration, parse_duration, unknown};
 pub use quorumscope_lesson::challenge::{Challenge as File, Condition, Control, MoveKind};
@@ -207,7 +208,7 @@ impl Challenge {
         let show = read_display(&file, &scenario)?;
         let start = Time(read_duration(&file, &file.start, LATEST_START)?.0);
         let resolved_kinds =
-            file.moves.iter().map(|kind| resolve_kind(&file, kind, &scenario.nodes)).collect::<Result<_, _>>()?;
+            file.moves.iter().map(|kind| resolve_kind(&file, kind, &scenario)).collect::<Result<_, _>>()?;
         let mut challenge = Self {
             index: None,
             file,
@@ -269,11 +270,12 @@ impl Challenge {
     /// Returns the move's label, such as `Crash n1, n2`. An ellipsis stands for an empty selection.
     #[must_use]
     pub fn label(&self, played: &Move) -> String {
-        let nodes = if played.nodes.is_empty() { "…".into() } else { node_names(&played.nodes).join(", ") };
+        let names = self.scenario.names();
+        let nodes = if played.nodes.is_empty() { "…".into() } else { names.list(&played.nodes) };
         let label =
             self.file.moves.get(played.kind).map(|kind| kind.label.replace("$nodes", &nodes)).unwrap_or_default();
         match played.message {
-            Some(message) => format!("{label} {}→{}", message.from, message.to),
+            Some(message) => format!("{label} {}→{}", names.given_or_id(message.from), names.given_or_id(message.to)),
             None => label,
         }
     }
@@ -291,7 +293,7 @@ impl Challenge {
             let message = MessageName::read(&words.collect::<Vec<_>>(), &self.scenario)?;
             return Ok(Move { kind, nodes: Vec::new(), message: Some(message) });
         }
-        let nodes: Vec<NodeId> = words.map(|word| read_node(word, &self.scenario.nodes)).collect::<Result<_, _>>()?;
+        let nodes: Vec<NodeId> = words.map(|word| read_node(word, &self.scenario)).collect::<Result<_, _>>()?;
         Ok(Move::new(kind, small_sort::distinct(nodes)))
     }
 
@@ -317,7 +319,7 @@ impl Challenge {
         let selectable = &self.resolved_kinds[played.kind].selectable;
         let unselected: Vec<NodeId> = selectable.iter().copied().filter(|node| !played.nodes.contains(node)).collect();
         let mut script = self.file.script(SCENARIO_END);
-        script.push_move(&self.file.moves[played.kind], at.0, &node_names(&played.nodes), &node_names(&unselected));
+        script.push_move(&self.file.moves[played.kind], at.0, &node_ids(&played.nodes), &node_ids(&unselected));
         // Steps are sorted by time, and those of the move follow the scenario's own.
         let first_move_step = self.scenario.steps.partition_point(|step| step.at <= at);
         let mut steps = parse_scenario(&self.file, &script)?.steps;
@@ -362,12 +364,12 @@ fn parse_scenario(file: &File, script: &Script) -> Result<Scenario, Error> {
 }
 
 /// Returns the nodes that a move can select, and the length of its turn.
-fn resolve_kind(file: &File, kind: &MoveKind, nodes: &[NodeId]) -> Result<ResolvedKind, Error> {
+fn resolve_kind(file: &File, kind: &MoveKind, scenario: &Scenario) -> Result<ResolvedKind, Error> {
     let max_length = if file.par.is_some() { LONGEST_HOP } else { LONGEST_TURN };
     let turn_length = read_duration(file, &kind.turn, max_length)?;
 
     let read_named_node =
-        |name: &SpannedString| read_node(&name.text, nodes).map_err(|error| file.error(name.offset, error));
+        |name: &SpannedString| read_node(&name.text, scenario).map_err(|error| file.error(name.offset, error));
     if let Some(attacker) = &kind.by {
         read_named_node(attacker)?;
     }
@@ -376,7 +378,7 @@ fn resolve_kind(file: &File, kind: &MoveKind, nodes: &[NodeId]) -> Result<Resolv
     }
 
     let listed: Vec<NodeId> = kind.among.iter().map(read_named_node).collect::<Result<_, _>>()?;
-    let selectable = if listed.is_empty() { nodes.to_vec() } else { small_sort::distinct(listed) };
+    let selectable = if listed.is_empty() { scenario.nodes.clone() } else { small_sort::distinct(listed) };
     if selectable.len() < *kind.select.end() {
         return Err(
             file.error(kind.id.offset, format!("select: this move has only {} to choose from", selectable.len()))
@@ -396,13 +398,17 @@ fn read_duration(file: &File, value: &SpannedString, max_duration: TimeDelta) ->
     }
 }
 
-fn read_node(word: &str, nodes: &[NodeId]) -> Result<NodeId, String> {
+fn read_node(word: &str, scenario: &Scenario) -> Result<NodeId, String> {
+    let names = scenario.names();
+    if let Some(Endpoint::Node(node)) = names.find(word) {
+        return Ok(node);
+    }
     match word.parse::<NodeId>() {
-        Ok(node) if nodes.contains(&node) => Ok(node),
+        Ok(node) if scenario.nodes.contains(&node) => Ok(node),
         _ => Err(format!(
             "\"{}\" is not a node; the nodes are {}",
             truncate_for_error(word),
-            node_names(nodes).join(", ")
+            names.list(&scenario.nodes)
         )),
     }
 }
@@ -412,7 +418,7 @@ fn non_blank_lines(text: &str) -> impl Iterator<Item = &str> {
     text.trim_start_matches('\u{feff}').lines().filter(|line| !line.trim().is_empty())
 }
 
-fn node_names(nodes: &[NodeId]) -> Vec<String> {
+fn node_ids(nodes: &[NodeId]) -> Vec<String> {
     nodes.iter().map(ToString::to_string).collect()
 }
 

@@ -3,6 +3,7 @@
 //! Each replica has a cell with its name, its activity and its tally. The board takes the number of columns at which
 //! everything is largest. If that is still too small to read, the tallies shrink to their rows of seats.
 
+use quorumscope_core::record::Names;
 use quorumscope_core::types::NodeId;
 use quorumscope_lab::presentation::step::Compared;
 use quorumscope_lab::presentation::view_model::{self, NewViewTable, Tally};
@@ -70,7 +71,7 @@ impl<'a> TallyBoard<'a> {
             let focus = compared.filter(|compared| compared.node == node).and_then(Compared::topic);
             let tally = view_model::tally(view, node, focus, weakened);
             let last_entry = view.nodes.get(&node).and_then(|node| node.log.last());
-            let last_executed = last_entry.map(|entry| view_model::entry_display(entry.borrowed()).label);
+            let last_executed = last_entry.map(|entry| view_model::entry_display(entry.borrowed(), &view.names).label);
             board.replicas.push(Replica { node, activity, last_executed, tally });
             if let Some(table) = view_model::new_view_table(view, node)
                 && board.table.as_ref().is_none_or(|other| other.term < table.term)

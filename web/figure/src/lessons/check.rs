@@ -5,14 +5,14 @@
 //! must stay true as the run plays on, because the learner can play on too. A page that asks about a passing state
 //! limits that with `holds_until`.
 
-use quorumscope_core::record::{Body, Record};
+use quorumscope_core::record::{Body, Names, Record};
 use quorumscope_core::types::{Time, TimeDelta};
 use quorumscope_lab::presentation::{explanation, narrate};
 use quorumscope_lab::scenario::{Expect, ExpectationResult, ProtocolName, Run, Scenario, When};
 
+use super::names::{display_word, page_with_ids, with_ids};
 use super::{Error, Lesson, Page, Slide, read_time};
 use crate::MAX_RECORDS;
-use crate::glossary::plain;
 
 /// How long the check plays on after a page stops. It covers retries and several elections or view changes at the
 /// default timeouts.
@@ -79,8 +79,13 @@ impl Lesson {
             return failed_check(error.to_string());
         }
         let (answer, end) = outcome(&run);
-        let mut check =
-            PageCheck { answer, end, lines: narration_lines(&records, slide.scenario.protocol), problems: Vec::new() };
+        let names = slide.scenario.names();
+        let mut check = PageCheck {
+            answer,
+            end,
+            lines: narration_lines(&records, slide.scenario.protocol, &names),
+            problems: Vec::new(),
+        };
 
         let mut report = |offset: usize, message: String| check.problems.push(self.file.error(offset, message));
 
@@ -90,8 +95,14 @@ impl Lesson {
                 report(page.choices[answer].offset, "this choice is already true before the page begins".into());
             }
             Some(answer) => {
-                for word in page.unverified_words(answer) {
-                    report(word.offset, format!("no event of this page names \"{}\"; add one that does", word.text));
+                for word in page_with_ids(page, &names).unverified_words(answer) {
+                    report(
+                        word.offset,
+                        format!(
+                            "no event of this page names \"{}\"; add one that does",
+                            display_word(&word.text, &names)
+                        ),
+                    );
                 }
             }
         }
@@ -117,8 +128,9 @@ impl Lesson {
             let previous_time = timed_events().map(|(_, time)| time).filter(|time| *time < event_time).max();
             let is_since_previous = |time: Time| previous_time < Some(time) && time <= event_time;
             for expected in &event.lines {
-                let is_logged =
-                    check.lines.iter().any(|(time, line)| is_since_previous(*time) && line.contains(expected));
+                let is_logged = check.lines.iter().any(|(time, line)| {
+                    is_since_previous(*time) && with_ids(line, &names).contains(&with_ids(expected, &names))
+                });
                 if !is_logged {
                     report(event.offset, format!("no line since the previous event contains \"{expected}\""));
                 }
@@ -163,15 +175,15 @@ impl Slide {
 }
 
 /// The sentences that `quorumscope trace show --reasons` prints.
-fn narration_lines(records: &[Record], protocol: ProtocolName) -> Vec<(Time, String)> {
+fn narration_lines(records: &[Record], protocol: ProtocolName, names: &Names) -> Vec<(Time, String)> {
     // The simulator numbers its records in order.
     let lookup = |id| records.get(records.binary_search_by_key(&id, |record| record.id).ok()?);
     let is_printed = |record: &&Record| {
-        matches!(record.body, Body::Event(_)) || narrate::event_line(record, protocol, lookup).is_some()
+        matches!(record.body, Body::Event(_)) || narrate::event_line(record, protocol, lookup, names).is_some()
     };
     records
         .iter()
         .filter(is_printed)
-        .map(|record| (record.at, plain(&explanation::explain(record, protocol, lookup).sentence)))
+        .map(|record| (record.at, explanation::explain(record, protocol, lookup, names).sentence))
         .collect()
 }

@@ -6,6 +6,7 @@
 
 mod check;
 pub mod link;
+mod names;
 mod show;
 #[cfg(test)]
 mod tests;

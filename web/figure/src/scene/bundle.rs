@@ -68,7 +68,7 @@ impl Bundle {
     /// Creates a bundle of one message.
     #[must_use]
     pub fn single(view: &View, key: MessageKey, message: &MessageView) -> Self {
-        let mut display = view_model::message_display(&message.content);
+        let mut display = view_model::message_display(&message.content, &view.names);
         let label = view_model::message_label(view, message, &display);
         if label.is_false {
             display.glyph = Some(Glyph::Minus);

@@ -217,7 +217,7 @@ pub fn neighbour(
 
 #[cfg(test)]
 mod tests {
-    use quorumscope_core::record::DropReason;
+    use quorumscope_core::record::{DropReason, Names};
     use quorumscope_core::types::{ClientId, NodeId, RequestNumber, Time};
     use quorumscope_lab::presentation::lanes::Phase;
     use quorumscope_lab::presentation::view_model;
@@ -247,7 +247,7 @@ mod tests {
             to: Endpoint::Node(NodeId(4)),
             departed: Time(120_000),
             end,
-            display: view_model::message_display(&content),
+            display: view_model::message_display(&content, Names::NONE),
         }
     }
 

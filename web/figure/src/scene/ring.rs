@@ -3,8 +3,7 @@
 //! These are the nodes, with their roles and disks, and the links between them. They change per event, not per frame;
 //! `motion` has the moving shapes.
 
-use quorumscope_core::protocols::hybrid;
-use quorumscope_core::record::{AnyHard, Endpoint, Role};
+use quorumscope_core::record::{Endpoint, Role};
 use quorumscope_core::types::{NodeId, Term};
 use quorumscope_lab::presentation::equivocation::{Equivocation, Face};
 use quorumscope_lab::presentation::members::MemberStatus;
@@ -123,7 +122,7 @@ pub fn nodes(view: &View, layout: &Layout) -> Vec<NodeShape> {
     let mut shapes = Vec::new();
     for (id, node) in &view.nodes {
         let Some(position) = layout.node_position(*id) else { continue };
-        let known_term = current_term(node).or_else(|| initial_term(view, node));
+        let known_term = node.current_term().or_else(|| initial_term(view, node));
         let term = known_term.unwrap_or_default();
         shapes.push(NodeShape {
             id: *id,
@@ -172,43 +171,11 @@ fn is_alive(node: &NodeView) -> bool {
     matches!(node.liveness, Liveness::Up | Liveness::Paused)
 }
 
-/// A running node's term, or the one on the disk of a node that is down.
-fn current_term(node: &NodeView) -> Option<Term> {
-    if is_alive(node) {
-        return Some(node.status.term);
-    }
-    Some(match node.durable_hard.as_ref()? {
-        AnyHard::Raft(hard) => hard.current_term,
-        AnyHard::Pbft(hard) => hard.view.in_instance(hard.epoch.number),
-        AnyHard::Paxos(hard) => hard.promised.round,
-        // A replica resumes in the view after its highest certificate.
-        AnyHard::HotStuff(hard) => {
-            let certified_view = hard.high.as_ref().map(|certificate| certificate.view);
-            let abandoned_view = hard.entered_by.as_ref().map(|certificate| certificate.view);
-            certified_view.max(abandoned_view).unwrap_or_default().next().in_instance(hard.epoch.number)
-        }
-        AnyHard::Hybrid(hard) => hybrid_term(hard),
-    })
-}
-
 /// The term of a node that has run but never stored one. After a gap, the record of that write may be missing.
 fn initial_term(view: &View, node: &NodeView) -> Option<Term> {
     let first_term = if view.protocol_name() == ProtocolName::HotStuff { Term(1) } else { Term(0) };
     let has_run = node.incarnation.0 > 0;
     if has_run && view.gaps == 0 { Some(first_term) } else { None }
-}
-
-/// The stored term of the latest of an era's three instances: the two-round protocol, the opening and PBFT.
-fn hybrid_term(hard: &hybrid::HardState) -> Term {
-    let (phase, term) = if hard.begun {
-        (2, hard.bft.as_ref().map(|bft| bft.view))
-    } else if hard.opening.is_some() || hard.opened.is_some() {
-        (1, hard.opening.as_ref().map(|opening| opening.view))
-    } else {
-        (0, hard.rounds.as_ref().map(|rounds| rounds.term))
-    };
-    let instance = hard.era.saturating_mul(3).saturating_add(phase);
-    term.unwrap_or_default().in_instance(instance)
 }
 
 /// Finds a conflict between the committed entries of honest nodes. This scans all logs, so it only runs after a
@@ -291,6 +258,7 @@ pub fn status_name(liveness: Liveness) -> &'static str {
 #[cfg(test)]
 mod tests {
     use quorumscope_core::protocols::raft::HardState;
+    use quorumscope_core::record::AnyHard;
     use quorumscope_core::types::Time;
 
     use super::*;
@@ -340,7 +308,7 @@ mod tests {
                 for (id, node) in &figure.view(at).nodes {
                     if node.liveness == Liveness::Up && node.durable_hard.is_some() && node.writing.is_empty() {
                         let crashed = NodeView { liveness: Liveness::Crashed, ..node.clone() };
-                        assert_eq!(current_term(&crashed), Some(node.status.term), "{name}: {id} at {at:?}");
+                        assert_eq!(crashed.current_term(), Some(node.status.term), "{name}: {id} at {at:?}");
                         compared_count += 1;
                     }
                 }

@@ -3,7 +3,7 @@
 //! The visitor sees the crash, the missed writes at high speed, and the compacted logs at rest. Then the server
 //! restarts. The picture hurries until the state is in flight, and lingers on that.
 
-use quorumscope_core::record::Command;
+use quorumscope_core::record::{Command, Names};
 use quorumscope_core::types::LogIndex;
 use quorumscope_lab::presentation::view_model;
 use quorumscope_lab::view::View;
@@ -112,7 +112,8 @@ impl LeaveBehind {
 
     fn follow_transfer(&mut self, player: &mut Player, old_base: LogIndex, frame_ms: f64) {
         let cursor = &player.run().cursor;
-        let mut displays = cursor.view.messages.values().map(|message| view_model::message_display(&message.content));
+        let mut displays =
+            cursor.view.messages.values().map(|message| view_model::message_display(&message.content, Names::NONE));
         let factor = if displays.any(|display| display.snapshot.is_some()) { TRANSFER_SPEED } else { CATCH_UP_SPEED };
         self.time = (cursor.time + player.playback.speed.span(frame_ms) * factor).min(cursor.known_until);
         player.advance(self.time);

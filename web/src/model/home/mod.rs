@@ -346,7 +346,10 @@ fn has_activity(view: &View) -> bool {
             (Endpoint::Node(_), Endpoint::Node(to)) => is_up(to),
             (Endpoint::Client(_), _) | (_, Endpoint::Client(_)) => has_leader,
         };
-        has_effect && !view_model::message_label(view, message, &view_model::message_display(content)).name.is_empty()
+        has_effect
+            && !view_model::message_label(view, message, &view_model::message_display(content, &view.names))
+                .name
+                .is_empty()
     };
 
     // Only one write is outstanding at a time.

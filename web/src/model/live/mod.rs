@@ -3,7 +3,7 @@
 //! Real nodes elect a leader within one frame. `slow_motion` finds such periods in the stream, `pacer` decides which of
 //! them to replay, and `time_map` spreads a replay over its messages. Only the cursor is slowed, never a node.
 
-use quorumscope_core::record::{Body, Command, Record};
+use quorumscope_core::record::{Body, Command, Names, Record};
 use quorumscope_core::sim::TRUE_RATE_PPM;
 use quorumscope_core::types::Time;
 use quorumscope_lab::presentation::timeline::{Mark, MarkKind, Timeline};
@@ -68,6 +68,8 @@ pub struct LiveStatus {
     pub fault_buttons: Vec<FaultButton>,
     /// The cluster's protocol.
     pub protocol: ProtocolName,
+    /// The names of its nodes.
+    pub names: Names,
 }
 
 /// A button that injects a fault into a teaching cluster.
@@ -99,6 +101,7 @@ impl Laboratory {
             demo_client: if is_teaching { Some(self.live.demo_client.is_on(&run.cursor.view)) } else { None },
             fault_buttons: if is_teaching { self.fault_buttons() } else { Vec::new() },
             protocol: run.cursor.view.protocol_name(),
+            names: run.cursor.view.names.clone(),
         })
     }
 
@@ -279,13 +282,20 @@ impl Laboratory {
         let Some((_, command)) = self.player.run_mut().last_command.take() else { return };
         if !self.player.playback.following {
             self.player.notice = Some(Notice {
-                text: notice::command_applied_now(&command, self.player.run().cursor.time.0),
+                text: notice::command_applied_now(
+                    &command,
+                    self.player.run().cursor.time.0,
+                    self.player.run().cursor.timeline.names(),
+                ),
                 is_error: false,
                 offers_undo: false,
             });
         } else if matches!(self.live.pacer.pacing(), Pacing::SlowMotion(_)) {
-            let confirmation =
-                Notice { text: notice::command_applied_during_replay(&command), is_error: false, offers_undo: false };
+            let confirmation = Notice {
+                text: notice::command_applied_during_replay(&command, self.player.run().cursor.timeline.names()),
+                is_error: false,
+                offers_undo: false,
+            };
             self.player.notice = Some(confirmation.clone());
             self.live.confirmation = Some((at, confirmation));
         }

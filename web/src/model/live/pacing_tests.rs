@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use quorumscope_core::entry::Entry;
 use quorumscope_core::machine::kv::Operation;
-use quorumscope_core::record::{Command, NodeState, Roster};
+use quorumscope_core::record::{Command, Names, NodeState, Roster};
 use quorumscope_core::types::NodeId;
 use quorumscope_lab::presentation::view_model::{self, MessageKind};
 use quorumscope_lab::scenario::Scenario;
@@ -134,7 +134,7 @@ impl LiveFixture {
             let replay = self.periods.last_mut().expect("it was just pushed");
             replay.screen_ms += FRAME_MS;
             for message in cursor.view.messages.values() {
-                let kind = view_model::message_display(&message.content).kind;
+                let kind = view_model::message_display(&message.content, Names::NONE).kind;
                 let is_mid_flight = (0.3..0.7).contains(&progress(message, cursor.time, Pace::Smooth));
                 if is_mid_flight && !replay.messages.contains(&kind) {
                     replay.messages.push(kind);

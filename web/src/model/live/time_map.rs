@@ -5,7 +5,7 @@
 
 use litemap::LiteMap;
 use quorumscope_core::internal::small_sort;
-use quorumscope_core::record::{Body, Record};
+use quorumscope_core::record::{Body, Names, Record};
 use quorumscope_core::types::{RecordId, Time};
 use quorumscope_lab::presentation::timeline::Timeline;
 use quorumscope_lab::presentation::view_model::{self, MessageKind};
@@ -102,7 +102,7 @@ fn sends_period_message(record: &Record, period: &PeriodKind, unrelated_delivery
         let is_client_message = matches!(record.body, Body::RequestSent { .. } | Body::ResponseSent { .. });
         return is_client_message && matches!(period, PeriodKind::Request(Some(_)));
     };
-    let kind = view_model::peer_message_display(message).kind;
+    let kind = view_model::peer_message_display(message, Names::NONE).kind;
     if kind == MessageKind::AppendReply && record.cause == unrelated_delivery {
         // The reply to a heartbeat.
         return false;

@@ -3,7 +3,7 @@
 //! Runs of the same protocol are compared record by record. Different protocols share no messages, so their runs are
 //! compared by the content and timing of client responses.
 
-use quorumscope_core::record::{Body, Record};
+use quorumscope_core::record::{Body, Names, Record};
 use quorumscope_core::types::{RecordId, Time};
 use quorumscope_lab::presentation::explanation;
 use quorumscope_lab::presentation::timeline::Timeline;
@@ -94,7 +94,7 @@ fn describe_event(
 
 fn describe_record(timeline: &Timeline, record: &Record) -> String {
     let lookup = |id: RecordId| record_by_id(timeline, id);
-    let sentence = explanation::sentence_with_client_name(record, timeline.protocol(), lookup);
+    let sentence = explanation::sentence_with_client_name(record, timeline.protocol(), lookup, timeline.names());
     match record.body {
         Body::Departed { arrives: Some(arrives), .. } => words::with_arrival_time(&sentence, arrives),
         _ => sentence,
@@ -125,23 +125,36 @@ pub(super) fn first_response_difference(cursors: [&Cursor; 2], ledgers: &[Ledger
     }
 
     let request = ledgers[earlier_side].request_of(earlier_reply);
-    let sentences = [0, 1].map(|side| describe_response(&ledgers[side], next_replies[side], request, at));
+    let sentences = [0, 1]
+        .map(|side| describe_response(&ledgers[side], next_replies[side], request, at, cursors[side].timeline.names()));
     Some(Difference { at, sentences, positions: cursors.map(|cursor| cursor.timeline.position_at(at)) })
 }
 
 /// Describes the reply that a run's client accepts at time `at`, or else how far `request` has got in that run.
-fn describe_response(ledger: &Ledger, next_reply: Option<&Reply>, request: &Request, at: Time) -> String {
+fn describe_response(
+    ledger: &Ledger,
+    next_reply: Option<&Reply>,
+    request: &Request,
+    at: Time,
+    names: &Names,
+) -> String {
     if let Some(reply) = next_reply
         && reply.at == at
     {
         let answered = ledger.request_of(reply);
-        return words::client_accepted(answered.client, &answered.operation, reply.verdict, at - answered.sent_at);
+        return words::client_accepted(
+            answered.client,
+            &answered.operation,
+            reply.verdict,
+            at - answered.sent_at,
+            names,
+        );
     }
     let mut outstanding = ledger.outstanding_at(at);
     match outstanding
         .find(|other| other.client == request.client && other.comparable_operation() == request.comparable_operation())
     {
-        Some(pending) => words::client_waiting(pending.client, &pending.operation),
-        None => words::request_not_sent(request.client, &request.comparable_operation()),
+        Some(pending) => words::client_waiting(pending.client, &pending.operation, names),
+        None => words::request_not_sent(request.client, &request.comparable_operation(), names),
     }
 }

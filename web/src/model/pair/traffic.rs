@@ -2,7 +2,7 @@
 
 use quorumscope_core::entry::EntryKind;
 use quorumscope_core::protocols::{paxos, raft};
-use quorumscope_core::record::{AnyMessage, Body, Record};
+use quorumscope_core::record::{AnyMessage, Body, Names, Record};
 use quorumscope_lab::presentation::timeline::Timeline;
 use quorumscope_lab::presentation::view_model::{self, MessageKind};
 
@@ -50,7 +50,7 @@ impl Traffic {
             AnyMessage::Paxos(message) => return Some(Self::classify_paxos(&message.body)),
             AnyMessage::Raft(_) | AnyMessage::Pbft(_) | AnyMessage::HotStuff(_) | AnyMessage::Hybrid(_) => {}
         }
-        Some(match view_model::peer_message_display(message).kind {
+        Some(match view_model::peer_message_display(message, Names::NONE).kind {
             MessageKind::AppendReply => return None,
             MessageKind::Append | MessageKind::Proposal => Self::Proposal,
             MessageKind::Prepare | MessageKind::Vote => Self::Vote,

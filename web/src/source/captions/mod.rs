@@ -154,12 +154,14 @@ impl History {
 
     /// The sentence that the inspector shows for `record`.
     fn describe(&self, record: &Record) -> String {
-        explanation::explain(record, self.timeline.protocol(), |id| self.record_by_id(id)).sentence
+        explanation::explain(record, self.timeline.protocol(), |id| self.record_by_id(id), self.timeline.names())
+            .sentence
     }
 }
 
 /// For a property that is judged by responses: the response that violates it, or the request that has waited longest.
 fn client_at_violation(history: &mut History, violation: &Counterexample) -> Option<Caption> {
+    let names = history.timeline.names().clone();
     let view = history.view_before(history.position_after(violation.at));
     let mut operations = view
         .clients
@@ -169,12 +171,14 @@ fn client_at_violation(history: &mut History, violation: &Counterexample) -> Opt
     let text = match violation.property.as_str() {
         property::LINEARIZABILITY => operations.find_map(|(client, operation)| {
             let (_, _, result) = operation.completion.as_ref().filter(|(at, ..)| *at == violation.at)?;
-            Some(words::impossible_response(client, &operation.operation, result))
+            Some(words::impossible_response(client, &operation.operation, result, &names))
         }),
         property::LIVENESS => operations
             .filter(|(_, operation)| operation.completion.is_none())
             .min_by_key(|(_, operation)| operation.invoked_at)
-            .map(|(client, operation)| words::still_waiting(client, &operation.operation, operation.invoked_at)),
+            .map(|(client, operation)| {
+                words::still_waiting(client, &operation.operation, operation.invoked_at, &names)
+            }),
         _ => None,
     };
     Some(Caption { at: violation.at, kind: CaptionKind::Client, text: text? })

@@ -117,6 +117,7 @@ fn cast_vote(event: &Event, node: NodeId) -> Option<(Term, NodeId)> {
 }
 
 fn detect_minority_leader(history: &mut History, position: usize, node: NodeId) -> Option<String> {
+    let names = history.timeline.names().clone();
     let Event::Raft(raft::Event::BecameLeader { term, votes }) = protocol_event(&history.records[position])? else {
         return None;
     };
@@ -129,18 +130,20 @@ fn detect_minority_leader(history: &mut History, position: usize, node: NodeId) 
         return None;
     }
     let voters = history.view_before(position).voters.len() as u32;
-    if votes < majority(voters) { Some(words::minority_leader(node, term, votes, voters)) } else { None }
+    if votes < majority(voters) { Some(words::minority_leader(node, term, votes, voters, &names)) } else { None }
 }
 
 fn detect_second_vote(history: &mut History, position: usize, node: NodeId) -> Option<String> {
+    let names = history.timeline.names().clone();
     let (term, candidate) = cast_vote(protocol_event(&history.records[position])?, node)?;
     let mut earlier_votes = events_of(&history.records[..position], node).filter_map(|event| cast_vote(event, node));
     let (_, first_candidate) =
         earlier_votes.find(|(earlier_term, first_candidate)| *earlier_term == term && *first_candidate != candidate)?;
-    Some(words::second_vote(node, term, first_candidate, candidate))
+    Some(words::second_vote(node, term, first_candidate, candidate, &names))
 }
 
 fn detect_vote_for_stale_log(history: &mut History, position: usize, node: NodeId) -> Option<String> {
+    let names = history.timeline.names().clone();
     let Event::Raft(raft::Event::VoteDecided {
         pre_vote: false,
         rejection: None,
@@ -155,10 +158,11 @@ fn detect_vote_for_stale_log(history: &mut History, position: usize, node: NodeI
     let (candidate_index, candidate_term) = candidate_last;
     let (own_index, own_term) = own_last;
     let is_behind = (candidate_term, candidate_index) < (own_term, own_index);
-    if is_behind { Some(words::vote_for_stale_log(node, own_last, candidate, candidate_last)) } else { None }
+    if is_behind { Some(words::vote_for_stale_log(node, own_last, candidate, candidate_last, &names)) } else { None }
 }
 
 fn detect_append_after_mismatch(history: &mut History, position: usize, node: NodeId) -> Option<String> {
+    let names = history.timeline.names().clone();
     let Event::Raft(raft::Event::AppendAccepted { leader, .. }) = *protocol_event(&history.records[position])? else {
         return None;
     };
@@ -173,10 +177,15 @@ fn detect_append_after_mismatch(history: &mut History, position: usize, node: No
     let index = append.prev_log_index;
     let expected = append.prev_log_term;
     let actual = history.view_before(arrival).nodes.get(&node)?.term_at(index)?;
-    if actual != expected { Some(words::append_after_mismatch(node, leader, index, actual, expected)) } else { None }
+    if actual != expected {
+        Some(words::append_after_mismatch(node, leader, index, actual, expected, &names))
+    } else {
+        None
+    }
 }
 
 fn detect_commit_of_older_term(history: &mut History, position: usize, node: NodeId) -> Option<String> {
+    let names = history.timeline.names().clone();
     let Event::Raft(raft::Event::CommitAdvanced { to, reason: CommitReason::QuorumHolds, .. }) =
         *protocol_event(&history.records[position])?
     else {
@@ -184,10 +193,11 @@ fn detect_commit_of_older_term(history: &mut History, position: usize, node: Nod
     };
     let leader = history.view_before(position).nodes.get(&node)?;
     let entry = leader.entry(to).filter(|entry| entry.term < leader.status.term)?;
-    Some(words::commit_of_older_term(node, leader.status.term, entry))
+    Some(words::commit_of_older_term(node, leader.status.term, entry, &names))
 }
 
 fn detect_truncation_without_conflict(history: &mut History, position: usize, node: NodeId) -> Option<String> {
+    let names = history.timeline.names().clone();
     let record = &history.records[position];
     let Event::Raft(raft::Event::LogTruncated { from, leader, .. }) = *protocol_event(record)? else { return None };
     let arrival = history.record_by_id(record.cause?)?;
@@ -199,42 +209,47 @@ fn detect_truncation_without_conflict(history: &mut History, position: usize, no
     let sent_at = history.record_by_id(message)?.at;
     let arrival_position = history.timeline.find(arrival.id)?;
     let removed = history.timeline.view_at(arrival_position).nodes.get(&node)?.entry(from)?;
-    Some(words::truncation_without_conflict(node, leader, sent_at, removed))
+    Some(words::truncation_without_conflict(node, leader, sent_at, removed, &names))
 }
 
 fn detect_second_execution(history: &mut History, position: usize, node: NodeId) -> Option<String> {
+    let names = history.timeline.names().clone();
     let Body::AppliedThrough { through, .. } = history.records[position].body else { return None };
     let log = &history.view_before(position).nodes.get(&node)?.log;
     let retry = log.iter().find(|entry| entry.index == through && entry.kind == EntryKind::Command)?;
     let original = log.iter().find(|entry| (entry.client, entry.number) == (retry.client, retry.number))?;
-    if original.index < retry.index { Some(words::second_execution(node, original.index, retry)) } else { None }
+    if original.index < retry.index { Some(words::second_execution(node, original.index, retry, &names)) } else { None }
 }
 
 fn detect_snapshot_without_sessions(history: &mut History, position: usize, node: NodeId) -> Option<String> {
+    let names = history.timeline.names().clone();
     let Event::Raft(raft::Event::SnapshotRestored { index }) = *protocol_event(&history.records[position])? else {
         return None;
     };
-    Some(words::snapshot_without_sessions(node, index))
+    Some(words::snapshot_without_sessions(node, index, &names))
 }
 
 fn detect_lost_snapshot_chunk(history: &mut History, position: usize, node: NodeId) -> Option<String> {
+    let names = history.timeline.names().clone();
     let sent = &history.records[position];
     let Body::Sent { to, message: AnyMessage::Raft(raft::Message::InstallSnapshot(_)), .. } = sent.body else {
         return None;
     };
     let drops_chunk = |record: &Record| matches!(record.body, Body::Dropped { message, .. } if message == sent.id);
     let is_lost = history.records[position..].iter().any(drops_chunk);
-    if is_lost { Some(words::snapshot_chunk_lost(node, to)) } else { None }
+    if is_lost { Some(words::snapshot_chunk_lost(node, to, &names)) } else { None }
 }
 
 fn detect_unverified_transfer(history: &mut History, position: usize, node: NodeId) -> Option<String> {
+    let names = history.timeline.names().clone();
     let event = protocol_event(&history.records[position])?;
     let Event::Pbft(pbft::Event::Kernel(KernelEvent::TransferBegan { sequence, .. })) = *event else { return None };
-    Some(words::unverified_transfer(node, sequence))
+    Some(words::unverified_transfer(node, sequence, &names))
 }
 
 /// Finds a crash that loses a write, after the node has sent a message without waiting for that write.
 fn detect_announced_write_lost(history: &mut History, position: usize, node: NodeId) -> Option<String> {
+    let names = history.timeline.names().clone();
     let Body::Crashed { survived } = history.records[position].body else { return None };
     let pending_writes = &history.view_before(position).nodes.get(&node)?.writing;
     let first_lost = pending_writes.iter().map(|write| write.write_id).find(|write_id| Some(*write_id) > survived)?;
@@ -246,13 +261,14 @@ fn detect_announced_write_lost(history: &mut History, position: usize, node: Nod
     let writing_step = own_records().find(begins_lost_write)?.cause;
     for record in own_records().skip_while(|record| record.cause != writing_step) {
         if let Body::Sent { message, after: None, .. } = &record.body {
-            return Some(words::announced_write_lost(node, &peer_message_display(message).name));
+            return Some(words::announced_write_lost(node, &peer_message_display(message, &names).name, &names));
         }
     }
     None
 }
 
 fn detect_lower_ballot_adopted(history: &mut History, position: usize, node: NodeId) -> Option<String> {
+    let names = history.timeline.names().clone();
     let Event::Paxos(paxos::Event::Proposed(ballot, instance, paxos::ValueOrigin::Adopted(adopted))) =
         *protocol_event(&history.records[position])?
     else {
@@ -276,10 +292,11 @@ fn detect_lower_ballot_adopted(history: &mut History, position: usize, node: Nod
     let lower_vote = votes.iter().find(|vote| vote.ballot == adopted)?;
     let higher_vote =
         votes.iter().max_by_key(|vote| vote.ballot).filter(|higher_vote| higher_vote.value != lower_vote.value)?;
-    Some(words::lower_ballot_adopted(node, lower_vote, higher_vote))
+    Some(words::lower_ballot_adopted(node, lower_vote, higher_vote, &names))
 }
 
 fn detect_small_quorum(history: &mut History, position: usize, node: NodeId) -> Option<String> {
+    let names = history.timeline.names().clone();
     let Event::Pbft(pbft::Event::Prepared { sequence, by, .. }) = protocol_event(&history.records[position])? else {
         return None;
     };
@@ -287,7 +304,11 @@ fn detect_small_quorum(history: &mut History, position: usize, node: NodeId) -> 
     let votes = by.len() as u32;
     let voters = history.view_before(position).voters.len() as u32;
     let quorum_size = byzantine_quorum(voters);
-    if votes < quorum_size { Some(words::small_quorum(node, sequence, votes, voters, quorum_size)) } else { None }
+    if votes < quorum_size {
+        Some(words::small_quorum(node, sequence, votes, voters, quorum_size, &names))
+    } else {
+        None
+    }
 }
 
 /// The view and the sequence number that a PBFT replica prepares in `event`.
@@ -301,6 +322,7 @@ fn prepared_slot(event: &Event) -> Option<(Term, Sequence)> {
 /// Without the rule every commit message is early. It does harm only if its sender never prepares the batch, and some
 /// replica commits the batch.
 fn detect_unprepared_commit(history: &mut History, position: usize, node: NodeId) -> Option<String> {
+    let names = history.timeline.names().clone();
     let Body::Sent { message: AnyMessage::Pbft(pbft::Message::Commit(vote)), .. } = &history.records[position].body
     else {
         return None;
@@ -314,10 +336,11 @@ fn detect_unprepared_commit(history: &mut History, position: usize, node: NodeId
     };
     let is_counted = history.records[position..].iter().filter_map(protocol_event).any(counts_vote);
     let is_prepared = events_of(&history.records, node).any(|event| prepared_slot(event) == Some(slot));
-    if is_counted && !is_prepared { Some(words::unprepared_commit(node, sequence)) } else { None }
+    if is_counted && !is_prepared { Some(words::unprepared_commit(node, sequence, &names)) } else { None }
 }
 
 fn detect_forgetful_view_change(history: &mut History, position: usize, node: NodeId) -> Option<String> {
+    let names = history.timeline.names().clone();
     let Body::Sent { message: AnyMessage::Pbft(pbft::Message::ViewChange(change)), .. } =
         &history.records[position].body
     else {
@@ -325,16 +348,21 @@ fn detect_forgetful_view_change(history: &mut History, position: usize, node: No
     };
     let (_, sequence) = events_of(&history.records[..position], node).find_map(prepared_slot)?;
     let omits_prepared_batch = change.replica == node && change.prepared.is_empty() && sequence > change.low();
-    if omits_prepared_batch { Some(words::view_change_omits_prepared(node, change.view, sequence)) } else { None }
+    if omits_prepared_batch {
+        Some(words::view_change_omits_prepared(node, change.view, sequence, &names))
+    } else {
+        None
+    }
 }
 
 fn detect_vote_against_lock(history: &mut History, position: usize, node: NodeId) -> Option<String> {
+    let names = history.timeline.names().clone();
     let Event::HotStuff(hotstuff::Event::Voted { view, justify, lock, .. }) =
         *protocol_event(&history.records[position])?
     else {
         return None;
     };
-    if justify < lock { Some(words::vote_against_lock(node, view, justify, lock)) } else { None }
+    if justify < lock { Some(words::vote_against_lock(node, view, justify, lock, &names)) } else { None }
 }
 
 /// The first event, up to the time `deadline`, that differs if the rules `blamed` are on.

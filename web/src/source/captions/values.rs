@@ -8,7 +8,7 @@ use quorumscope_core::internal::small_sort;
 use quorumscope_core::machine::any::AnyCommand;
 use quorumscope_core::machine::kv::Operation;
 use quorumscope_core::machine::session::Payload;
-use quorumscope_core::record::{Body, OperationResult, Record, Verdict};
+use quorumscope_core::record::{Body, Names, OperationResult, Record, Verdict};
 use quorumscope_core::types::{ClientId, LogIndex, NodeId, RequestNumber, Time};
 
 use super::{Caption, CaptionKind, History};
@@ -34,23 +34,24 @@ pub(super) fn captions(history: &mut History) -> [Option<Caption>; 3] {
     let Some([first, second]) = conflicts.iter().rev().max_by_key(write_count) else { return [None, None, None] };
 
     let protocol = history.timeline.protocol();
+    let names = history.timeline.names();
     let context_caption = |at, text| Some(Caption { at, kind: CaptionKind::Context, text });
     let acknowledged_at =
         acknowledgement_time(&history.records, &first.entry).filter(|at| (first.at..second.at).contains(at));
-    let loss_caption = lost_write_caption(&history.records, &commits, &conflicts);
+    let loss_caption = lost_write_caption(&history.records, &commits, &conflicts, names);
     // The caption of the loss already names a no-op that replaces a write.
     let adds_nothing = loss_caption.is_some() && write_command(&second.entry).is_none();
 
     let first_caption = match acknowledged_at {
-        Some(at) => context_caption(at, words::write_acknowledged(first.node, &first.entry, protocol)),
-        None => context_caption(first.at, words::entry_committed(first.node, &first.entry, protocol)),
+        Some(at) => context_caption(at, words::write_acknowledged(first.node, &first.entry, protocol, names)),
+        None => context_caption(first.at, words::entry_committed(first.node, &first.entry, protocol, names)),
     };
     let second_caption = if adds_nothing {
         None
     } else {
         context_caption(
             second.at,
-            words::conflicting_commit((second.node, &second.entry), (first.node, &first.entry), protocol),
+            words::conflicting_commit((second.node, &second.entry), (first.node, &first.entry), protocol, names),
         )
     };
     [first_caption, second_caption, loss_caption]
@@ -156,7 +157,12 @@ impl<'a> LostWrite<'a> {
 
 /// Describes the committed write that the most nodes have replaced with another entry. A write whose client was told
 /// that it succeeded takes precedence.
-fn lost_write_caption(records: &[Record], commits: &[Commit], conflicts: &[[&Commit; 2]]) -> Option<Caption> {
+fn lost_write_caption(
+    records: &[Record],
+    commits: &[Commit],
+    conflicts: &[[&Commit; 2]],
+    names: &Names,
+) -> Option<Caption> {
     /// Later conflicts usually follow from the first ones, and each costs a pass over the records.
     const MAX_CONFLICTS: usize = 16;
     let candidates =
@@ -165,9 +171,15 @@ fn lost_write_caption(records: &[Record], commits: &[Commit], conflicts: &[[&Com
     let loss = losses.rev().max_by_key(|loss| (loss.acknowledged_at.is_some(), loss.replacing_nodes.len()))?;
 
     let LostWrite { commit, replacement, replacing_nodes, acknowledged_at, mut at } = loss;
-    let mut text =
-        words::write_lost((commit.node, &commit.entry), acknowledged_at.is_some(), (&replacing_nodes, replacement));
-    if let Some((read_at, read)) = describe_stale_read(records, &commit.entry, acknowledged_at.unwrap_or(commit.at)) {
+    let mut text = words::write_lost(
+        (commit.node, &commit.entry),
+        acknowledged_at.is_some(),
+        (&replacing_nodes, replacement),
+        names,
+    );
+    if let Some((read_at, read)) =
+        describe_stale_read(records, &commit.entry, acknowledged_at.unwrap_or(commit.at), names)
+    {
         at = at.max(read_at);
         text = format!("{text} {read}");
     }
@@ -176,7 +188,7 @@ fn lost_write_caption(records: &[Record], commits: &[Commit], conflicts: &[[&Com
 
 /// Describes the next operation on the key of the write `lost` from the time `since` on, if it is a read that misses
 /// the write.
-fn describe_stale_read(records: &[Record], lost: &Entry, since: Time) -> Option<(Time, String)> {
+fn describe_stale_read(records: &[Record], lost: &Entry, since: Time, names: &Names) -> Option<(Time, String)> {
     let AnyCommand::Kv(Operation::Set { key, value }) = write_command(lost)? else { return None };
     let (request, operation) = records.iter().filter(|record| record.at >= since).find_map(|record| {
         let Body::RequestSent { client, number, operation, attempt: 1, .. } = &record.body else { return None };
@@ -190,5 +202,5 @@ fn describe_stale_read(records: &[Record], lost: &Entry, since: Time) -> Option<
         return None;
     }
     let (client, _) = request;
-    Some((at, words::read_misses_write(client, &key, read_value.as_deref())))
+    Some((at, words::read_misses_write(client, &key, read_value.as_deref(), names)))
 }

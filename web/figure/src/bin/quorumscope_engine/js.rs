@@ -5,6 +5,7 @@
 //! `unknownScenario` is true if no built-in scenario has the requested name.
 
 use js_sys::{Array, Object, Reflect};
+use quorumscope_core::record::Names;
 use quorumscope_core::types::{ClientId, NodeId, Time};
 use quorumscope_figure::scene::{motion::Pace, ring};
 use quorumscope_figure::{Error, Event, EventKind, FrameOptions, Overrides, Panel, Script, Theme, read_time};
@@ -79,6 +80,7 @@ impl Figure {
         let node_object = |shape: &ring::NodeShape| {
             js_object(&[
                 ("id", shape.id.to_string().into()),
+                ("name", view.names.node(shape.id).into()),
                 ("x", shape.position.x.into()),
                 ("y", shape.position.y.into()),
                 ("r", layout.radius.into()),
@@ -133,6 +135,7 @@ impl Figure {
             for (key, value) in rows {
                 values.push(&js_object(&[
                     ("node", id.to_string().into()),
+                    ("nodeName", view.names.node(*id).into()),
                     ("key", key.into()),
                     ("value", value.into()),
                 ]));
@@ -140,7 +143,7 @@ impl Figure {
         }
         for (id, client) in &view.clients {
             for operation in &client.operations {
-                requests.push(&request_object(*id, operation));
+                requests.push(&request_object(*id, operation, &view.names));
             }
         }
         let violation = view.violations.first().map(|violation| violation.property.as_str());
@@ -231,10 +234,11 @@ fn event_object(event: &Event) -> JsValue {
     ])
 }
 
-fn request_object(client: ClientId, operation: &OperationView) -> JsValue {
+fn request_object(client: ClientId, operation: &OperationView, names: &Names) -> JsValue {
     let completion = operation.completion.as_ref();
     js_object(&[
         ("client", client.to_string().into()),
+        ("clientName", names.client(client).into()),
         ("operation", operation.operation.to_string().into()),
         ("isRead", operation.operation.is_read().into()),
         ("sent", to_millis(operation.invoked_at).into()),

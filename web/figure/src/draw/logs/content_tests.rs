@@ -1,6 +1,6 @@
 //! Checks the contents of snapshots and log tails against runs of every protocol.
 
-use quorumscope_core::record::Body;
+use quorumscope_core::record::{Body, Names};
 use quorumscope_core::types::{NodeId, Time};
 use quorumscope_lab::presentation::timeline::Timeline;
 use quorumscope_lab::presentation::view_model::{self, LogSlot};
@@ -48,13 +48,15 @@ fn snapshots_and_tails_match_run() {
             if let Body::Departed { message, .. } = record.body
                 && let Some(message) = view.messages.get(&(message, 0))
             {
-                let display = view_model::message_display(&message.content);
+                let display = view_model::message_display(&message.content, Names::NONE);
                 assert_eq!(carried_snapshot(&view, message, &display).1.is_some(), display.snapshot.is_some());
                 chunk_count += usize::from(display.snapshot.is_some());
             }
 
             let Body::WriteBegan(write) = &record.body else { continue };
-            writes.extend(write.append.iter().map(|entry| (entry.index, view_model::entry_display(entry).label)));
+            writes.extend(
+                write.append.iter().map(|entry| (entry.index, view_model::entry_display(entry, Names::NONE).label)),
+            );
             let Some(snapshot) = &write.snapshot else { continue };
             digests.push(snapshot.meta.digest);
             for (id, slots) in view_model::log_tails(&view, 3) {

@@ -56,7 +56,8 @@ pub fn moving(view: &View, size: Size, scroll: Option<LogIndex>, time: Micros, p
         if is_chunk(view, message)
             && let Some((position, size)) = chunk_block(&sheet, [sender, receiver], share)
         {
-            let (title, contents) = carried_snapshot(view, message, &view_model::message_display(&message.content));
+            let (title, contents) =
+                carried_snapshot(view, message, &view_model::message_display(&message.content, &view.names));
             let block = sheet.style().draw_snapshot(&[title.into()], contents, (Point::default(), size));
             shapes.push(sprite(vec![block], position, "chunk").key(format!("{id}/{copy}")));
         }
@@ -98,7 +99,7 @@ fn is_chunk(view: &View, message: &MessageView) -> bool {
     let Some(sender) = view.nodes.get(&from) else { return false };
     let Some(receiver) = view.nodes.get(&to) else { return false };
     sender.snapshot.as_ref().is_some_and(|meta| meta.index > receiver.status.commit)
-        && view_model::message_display(&message.content).snapshot.is_some()
+        && view_model::message_display(&message.content, &view.names).snapshot.is_some()
 }
 
 fn column_of(sheet: &Sheet, index: LogIndex) -> Option<usize> {

@@ -59,7 +59,7 @@ pub(super) fn draw(
         shapes.push(Shape::path(format!("M{below}h{}", FixedDecimal(width - 8.0, 1)), stroke(SOFT, 1.8)));
     }
 
-    let display = view_model::entry_display(entry.borrowed());
+    let display = view_model::entry_display(entry.borrowed(), &view.names);
     let target = Selection::Entry(row.node, index);
     let [background, texts] = sheet.style().entry_parts(value, stage(cell), (corner, size));
     let is_conflict = sheet.table.divergence.conflict == Some(index) && cell.committed;

@@ -1,6 +1,6 @@
 //! Compares the runs with the papers' figures.
 
-use quorumscope_core::record::Command;
+use quorumscope_core::record::{Command, Names};
 use quorumscope_core::types::Time;
 use quorumscope_lab::presentation::view_model;
 use quorumscope_lab::scenario::{Run, Scenario};
@@ -28,7 +28,11 @@ fn log_terms(run: &Run) -> Vec<String> {
 
 fn commands_of_n1(run: &Run) -> Vec<String> {
     let view = run.simulation().view();
-    view.nodes[&NodeId(1)].log.iter().map(|entry| view_model::entry_display(entry.borrowed()).label).collect()
+    view.nodes[&NodeId(1)]
+        .log
+        .iter()
+        .map(|entry| view_model::entry_display(entry.borrowed(), Names::NONE).label)
+        .collect()
 }
 
 #[test]
