@@ -5,7 +5,7 @@
 //! await init();
 //! const sim = new Simulation({ protocol: "raft", nodes: 5, seed: 7 });
 //! sim.runUntil(1000);
-//! sim.crash(sim.view().nodes.find(n => n.role === "leader").id);
+//! sim.crash(sim.view().nodes.find(n => n.role === "leader" && n.liveness === "up").id);
 //! ```
 //!
 //! The same scenario, seed and commands give the same digest as a native build. See `simulation` for the API and

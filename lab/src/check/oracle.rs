@@ -138,7 +138,7 @@ impl Oracle {
             let is_known_to_leader = decided.in_term <= term;
             let is_appended_again = terms.get(vec_index(decided.entry.index)) == Some(removed_term);
             if is_known_to_leader && decided.entry.term == *removed_term && !is_appended_again {
-                return Some(durability_violation(decided, node, "has removed it from its log", names));
+                return Some(durability_violation(decided, node, "has removed it from its log", &self.names));
             }
         }
         None

@@ -176,8 +176,12 @@ impl Description {
 
     /// Appends another sentence, expanded with the values set so far.
     pub(crate) fn add_sentence(&mut self, template: &str) -> &mut Self {
-        let sentence = self.fill(template);
-        self.explanation.sentence.extend([" ", &sentence]);
+        self.add_filled_sentence(&self.fill(template))
+    }
+
+    /// Appends another sentence as it is. A name in it may look like a placeholder.
+    pub(crate) fn add_filled_sentence(&mut self, sentence: &str) -> &mut Self {
+        self.explanation.sentence.extend([" ", sentence]);
         self
     }
 

@@ -11,6 +11,8 @@ pub mod lanes;
 pub(crate) mod lecture_tests;
 pub mod members;
 pub mod milestone;
+#[cfg(test)]
+mod names_tests;
 pub mod narrate;
 pub mod narration;
 pub mod operator;

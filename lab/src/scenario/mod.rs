@@ -22,6 +22,8 @@ mod history;
 #[cfg(test)]
 mod machine_tests;
 #[cfg(test)]
+mod name_tests;
+#[cfg(test)]
 mod network_tests;
 #[cfg(test)]
 mod node_override_tests;

@@ -233,7 +233,7 @@ fn invalid_documents_give_single_line_errors() {
         "protocol = \"raft\"\nnodes = 100",
         "protocol = \"raft\"\nnodes = -3",
         "protocol = \"raft\"\nnodes = [\"n1\", \"n1\"]",
-        "protocol = \"raft\"\nnodes = [\"a\"]",
+        "protocol = \"raft\"\nnodes = [\"n1\", \"a\"]",
         "protocol = \"raft\nnodes = 3",
         &document_with("until = \"0s\""),
         &document_with("until = \"2h\""),

@@ -66,7 +66,7 @@ pub(crate) fn display(message: &Message, names: &Names) -> MessageDisplay {
         Message::Chunk(chunk) => shared::display_chunk(chunk),
         Message::Probe(probe) => shared::display_probe(probe),
         Message::Evidence(evidence) => shared::display_evidence(evidence, names),
-        Message::Epoch(message) => shared::display_epoch_message(message),
+        Message::Epoch(message) => shared::display_epoch_message(message, names),
         Message::Later { epoch, message } => display(message, names).with_fields(values![epoch]),
     }
 }

@@ -69,7 +69,7 @@ fn display_in_era(era: u64, message: &Message, names: &Names) -> MessageDisplay 
             shared::display_checkpoint(&root.checkpoint).with_name("PBFT ended at s{n}").with_short_name("PBFT")
         }
         Message::Evidence(evidence) => shared::display_evidence(evidence, names),
-        Message::Epoch(message) => shared::display_epoch_message(message),
+        Message::Epoch(message) => shared::display_epoch_message(message, names),
     }
 }
 
@@ -107,7 +107,7 @@ fn display_two_round_message(message: &TwoRoundMessage, names: &Names) -> Messag
             let votes: Vec<NodeId> = lead.votes.iter().map(|vote| vote.by).collect();
             let start = lead.highest_prepared().map(|start| start.mark);
             MessageKind::NewView
-                .display("Term {term} begins", values![term = lead.term, votes, start])
+                .display("Term {term} begins", values![term = lead.term, votes = format_nodes(&votes, names), start])
                 .with_term(lead.term)
         }
         TwoRoundMessage::Probe(probe) => shared::display_probe(probe),

@@ -70,7 +70,7 @@ pub(crate) fn display(message: &Message, names: &Names) -> MessageDisplay {
             .display("Complaint about view {v}", values![v = *view])
             .with_term(*view)
             .with_summary("{from} tells {to} that the primary of view {v} is slow"),
-        Message::Epoch(message) => shared::display_epoch_message(message),
+        Message::Epoch(message) => shared::display_epoch_message(message, names),
         Message::Later { epoch, message } => display(message, names).with_fields(values![epoch]),
     }
 }

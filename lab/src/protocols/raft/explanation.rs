@@ -179,7 +179,7 @@ pub(super) fn explain_uncommitted(view: &View, index: LogIndex, term: Term, out:
     ];
     for (is_relevant, nodes, template) in &notes {
         if *is_relevant && !nodes.is_empty() {
-            out.add_sentence(&named_text!(&view.names, template, nodes));
+            out.add_filled_sentence(&named_text!(&view.names, template, nodes));
         }
     }
     if copies.is_joint {

@@ -10,9 +10,9 @@ use quorumscope_core::types::Digest;
 
 use crate::presentation::chart::RequestKey;
 use crate::presentation::view_model::{MessageDisplay, MessageKind};
-use crate::text::{Count, text, values};
+use crate::text::{Count, format_nodes, text, values};
 
-pub(crate) fn display_epoch_message(message: &Message) -> MessageDisplay {
+pub(crate) fn display_epoch_message(message: &Message, names: &Names) -> MessageDisplay {
     match message {
         Message::EndVote(end) => MessageKind::Checkpoint
             .display(&text!("End of epoch {ended}", ended = end.epoch.saturating_sub(1)), values![epoch = end.epoch])
@@ -24,8 +24,8 @@ pub(crate) fn display_epoch_message(message: &Message) -> MessageDisplay {
                     values![epoch = proof.epoch, n = proof.checkpoint.sequence],
                 )
                 .with_fields(&[
-                    ("voters", &proof.members.voters),
-                    ("signed by", &Vec::from_iter(proof.certificate.voters())),
+                    ("voters", &format_nodes(&proof.members.voters, names)),
+                    ("signed by", &format_nodes(&Vec::from_iter(proof.certificate.voters()), names)),
                 ]),
             None => MessageKind::Proof.display("No epoch certificates", &[]),
         },

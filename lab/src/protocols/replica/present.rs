@@ -70,7 +70,7 @@ fn explain_committed(records: Records<'_, '_>, view: &View, index: LogIndex, ter
         Some((Record { body: Body::Event(event), .. }, template)) => {
             let mut certificate = Description::with_text(out.node, &view.names);
             describe(event, &mut certificate);
-            out.set_reason(&certificate.fill(template)).set_sentence("{reason}")
+            bind!(out, reason = certificate.fill(template)).set_sentence("{reason}")
         }
         _ => out.set_sentence(
             "Entry {entry} is committed: {node} holds certificates for it, signed by a quorum of the {of} \
