@@ -134,7 +134,7 @@ pub fn lanes(props: &Props) -> Html {
                 }
                 <button class="axis" {title} data-testid="lanes-axis" onclick={click_handler(on_action, Action::Views(other_view))}>{ label }</button>
             </div>
-            <p class="aloud" aria-live="polite" data-testid="lanes-told">{ props.selected_flight().map(wording::describe_flight) }</p>
+            <p class="aloud" aria-live="polite" data-testid="lanes-told">{ props.selected_flight().map(|flight| wording::describe_flight(flight, &props.view.names)) }</p>
         </div>
     }
 }

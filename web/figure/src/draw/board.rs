@@ -11,11 +11,14 @@ use super::text_fit::{MARGIN, SMALL, label, lines, scaled, small, wrap};
 use super::{chain, lanes, logs, wording};
 use crate::scene::geometry::Point;
 use crate::scene::layout::Size;
+use crate::scene::names::{ShortNames, widest_node_name};
 use crate::shape::colour::{FOREGROUND, GOOD, LINE, MUTED};
 use crate::shape::{Selection, Shape, font, stroke, tint};
 
 /// The column width of the table of accepted values.
 const TABLE_COLUMN: f64 = 112.0;
+/// The width that the first column of that table has for an ID.
+const ID_WIDTH: f64 = 15.0;
 /// The scales at which a board is tried in a panel of fixed size, in order of preference.
 const SCALES: [f64; 5] = [1.0, 0.85, 0.7, 0.55, 0.4];
 
@@ -29,13 +32,14 @@ pub fn draw(
     selection: Option<Selection>,
     compared: Option<&Compared>,
 ) -> Option<(Vec<Shape>, f64)> {
-    let max_columns = (((width - 2.0 * MARGIN) / TABLE_COLUMN) as usize).saturating_sub(1).max(1);
+    let name_width = extra_name_width(view, width);
+    let max_columns = (((width - name_width - 2.0 * MARGIN) / TABLE_COLUMN) as usize).saturating_sub(1).max(1);
     match view_model::board(view, max_columns)? {
         Board::Tallies(replicas) => {
             let board = TallyBoard::new(view, replicas, weakened, compared);
             Some(board.draw_at_width(width, selection.and_then(Selection::node)))
         }
-        Board::Table(table) => Some(draw_table(&table, width, max_columns)),
+        Board::Table(table) => Some(draw_table(view, &table, width, max_columns)),
         Board::Tree(_) => Some(chain::draw(view, width)),
     }
 }
@@ -73,13 +77,19 @@ pub(super) fn described(shape: Shape, text: String) -> Shape {
     shape.with("role", "img").with("aria-label", text.clone()).title(text)
 }
 
+/// The width that chosen names add to the first column of a table that is `width` pixels wide.
+fn extra_name_width(view: &View, width: f64) -> f64 {
+    (widest_node_name(view, small(FOREGROUND).bold()) - ID_WIDTH).min(width * 0.2).max(0.0)
+}
+
 /// Draws the last `max_columns` columns of `table`, and returns the shapes and their height.
-fn draw_table(table: &Table, width: f64, max_columns: usize) -> (Vec<Shape>, f64) {
+fn draw_table(view: &View, table: &Table, width: f64, max_columns: usize) -> (Vec<Shape>, f64) {
     const HEADER_HEIGHT: f64 = 44.0;
     const ROW_HEIGHT: f64 = 22.0;
     const CELL_WIDTH: f64 = TABLE_COLUMN - 8.0;
     let hidden_columns = table.columns.len().saturating_sub(max_columns);
-    let column_left = |column: usize| MARGIN + TABLE_COLUMN + 14.0 + column as f64 * (TABLE_COLUMN - 4.0);
+    let name_width = extra_name_width(view, width);
+    let column_left = |column: usize| MARGIN + name_width + TABLE_COLUMN + 14.0 + column as f64 * (TABLE_COLUMN - 4.0);
 
     let mut shapes = Vec::new();
     for (column, heading) in table.columns.iter().skip(hidden_columns).enumerate() {
@@ -95,9 +105,10 @@ fn draw_table(table: &Table, width: f64, max_columns: usize) -> (Vec<Shape>, f64
     }
 
     let name_font = small(FOREGROUND).bold();
+    let names = ShortNames::new(view, (name_width + ID_WIDTH + 0.01) / SMALL);
     for (index, row) in table.rows.iter().enumerate() {
         let start = Point::new(MARGIN, HEADER_HEIGHT + (index as f64 + 0.5) * ROW_HEIGHT);
-        let name = format!("{}{}", row.node, if row.up { "" } else { " ✕" });
+        let name = format!("{}{}", names.get(row.node), if row.up { "" } else { " ✕" });
         let indent = name_font.width(&name) + 4.0;
         let note = small(MUTED).fit(&row.note, column_left(0) - MARGIN - indent - 2.0);
         let mut parts = vec![label(start, name, name_font), label(start.moved(indent, 0.0), note, small(MUTED))];

@@ -3,6 +3,7 @@
 //! Each block has the colour of its view, and fills as it advances from proposed to committed. An arrow points to its
 //! parent, whose quorum certificate (QC) it carries. A bracket spans the chain of blocks that caused the latest commit.
 
+use quorumscope_core::record::Names;
 use quorumscope_lab::presentation::view_model::{self, Block, Board, Tree};
 use quorumscope_lab::view::View;
 
@@ -55,7 +56,7 @@ pub(super) fn without_legend(view: &View, width: f64) -> (Vec<Shape>, f64) {
         // Locking a block also locks its ancestors.
         let has_locked_child = tree.blocks.iter().any(|child| child.parent == Some(index) && !child.locked.is_empty());
         let is_locked = !block.locked.is_empty() || has_locked_child;
-        blocks.push(draw_block(block, is_locked, corner, grid.block_width, voter_count));
+        blocks.push(draw_block(block, is_locked, corner, &grid, voter_count, &view.names));
         let Some(parent) = block.parent.map(|parent| grid.corner(parent)) else { continue };
         let from = corner.moved(0.0, BLOCK_HEIGHT / 2.0);
         let to = parent.moved(grid.block_width + 1.0, BLOCK_HEIGHT / 2.0);
@@ -102,7 +103,8 @@ fn draw_commit_bracket(tree: &Tree, grid: &Grid, width: f64) -> Option<Shape> {
     Some(Shape::group(shapes).test("chain-of-three"))
 }
 
-fn draw_block(block: &Block, is_locked: bool, corner: Point, width: f64, voter_count: usize) -> Shape {
+fn draw_block(block: &Block, is_locked: bool, corner: Point, grid: &Grid, voter_count: usize, names: &Names) -> Shape {
+    let width = grid.block_width;
     let hue = lanes::colour(block.term);
     let is_committed = !block.committed.is_empty();
     let (state, state_colour, paint, holders) = if is_committed {
@@ -137,13 +139,15 @@ fn draw_block(block: &Block, is_locked: bool, corner: Point, width: f64, voter_c
         }
     };
 
+    let holders = first_fit(wording::holders(holders, voter_count, names), font(MUTED, SMALL), grid.column_pitch - 2.0);
+
     let top_middle = corner.moved(width / 2.0, 0.0);
     let shapes = vec![
         Shape::rect(corner, (width, BLOCK_HEIGHT), 6.0, paint),
         label(top_middle.moved(0.0, 11.0), name, name_font),
         label(top_middle.moved(0.0, 27.0), commands, command_font).class("commands"),
         label(top_middle.moved(0.0, BLOCK_HEIGHT + 10.0), state, font(state_colour, SMALL).bold()),
-        label(top_middle.moved(0.0, BLOCK_HEIGHT + 23.0), wording::holders(holders, voter_count), font(MUTED, SMALL)),
+        label(top_middle.moved(0.0, BLOCK_HEIGHT + 23.0), holders, font(MUTED, SMALL)),
     ];
     let shape = Shape::group(shapes).class("block").class(state).test("block").title(&block.description);
     shape.with("role", "listitem").with("aria-label", &block.description).with("data-view", view.to_string())

@@ -1,12 +1,14 @@
 //! Draws a client: a person with a name, and a bubble with the latest request and its outcome.
 
+use quorumscope_core::record::Names;
 use quorumscope_core::types::ClientId;
 use quorumscope_lab::presentation::view_model::{self, Glyph, RequestStatus};
 use quorumscope_lab::view::{ClientView, View};
 
 use super::cluster::Details;
 use crate::scene::geometry::Point;
-use crate::scene::layout::{Layout, NARROW};
+use crate::scene::layout::{Layout, NARROW, client_font};
+use crate::scene::names::{FittedName, LINE_HEIGHT};
 use crate::scene::occupancy::Occupancy;
 use crate::scene::stale_read::StaleRead;
 use crate::shape::colour::{ACCENT, BACKGROUND, BAD, FOREGROUND, GOOD, SOFT};
@@ -19,36 +21,51 @@ pub(super) const PERSON: &str = "M-10 0a10 9 0 0 1 20 0ZM0-10.5a5.2 5.2 0 1 1 .0
 const MIN_TEXT_WIDTH: f64 = 5.6;
 const MAX_TEXT_WIDTH: f64 = 12.0;
 
-/// The name below a client, with its baseline.
-fn name_label(id: ClientId, center: Point, layout: &Layout, details: Details) -> (Point, String, Font) {
+/// The lines of the name below a client, each with its baseline, and their font.
+fn name_label(id: ClientId, center: Point, layout: &Layout, details: Details) -> (Vec<(Point, String)>, Font) {
+    let bold_font = client_font(layout.space);
+    let baseline = center.moved(0.0, layout.client_radius - bold_font.size * 0.25);
+    if let Some(FittedName { lines, font }) = layout.client_name(id) {
+        let baseline_of = |index: usize| baseline.moved(0.0, index as f64 * font.size * LINE_HEIGHT);
+        return (lines.iter().enumerate().map(|(index, line)| (baseline_of(index), line.clone())).collect(), *font);
+    }
     let shows_id = details.client_ids && layout.space.size.width >= NARROW;
-    let text = match view_model::client_name(id) {
+    let text = match Names::NONE.client_name(id) {
         Some(name) if shows_id => format!("{name} ({id})"),
         Some(name) => name.into(),
         None => id.to_string(),
     };
-    let regular_font = font(FOREGROUND, (layout.space.font_size * 0.9).max(11.0));
-    (center.moved(0.0, layout.client_radius - regular_font.size * 0.25), text, Font { bold: !shows_id, ..regular_font })
+    (vec![(baseline, text)], Font { bold: !shows_id, ..bold_font })
 }
 
 /// The space that a client and its name occupy.
 pub(super) fn bounds(id: ClientId, center: Point, layout: &Layout, details: Details) -> Bounds {
-    let (baseline, text, font) = name_label(id, center, layout, details);
-    Bounds::new(center, 0.0, 0.0).grown(layout.client_radius).union(Bounds::of_text(baseline, &text, font))
+    let (lines, font) = name_label(id, center, layout, details);
+    let line_bounds = lines.iter().map(|(baseline, text)| Bounds::of_text(*baseline, text, font));
+    line_bounds.fold(Bounds::new(center, 0.0, 0.0).grown(layout.client_radius), Bounds::union)
 }
 
-pub(super) fn draw((id, center): (ClientId, Point), layout: &Layout, details: Details, is_selected: bool) -> Shape {
+/// Draws a client. `chosen_name` is the whole name that its author has given it.
+pub(super) fn draw(
+    (id, center): (ClientId, Point),
+    chosen_name: Option<&str>,
+    layout: &Layout,
+    details: Details,
+    is_selected: bool,
+) -> Shape {
     let radius = layout.client_radius;
-    let (baseline, text, font) = name_label(id, center, layout, details);
+    let (lines, font) = name_label(id, center, layout, details);
+    let (baseline, first_line) = &lines[0];
     let Bounds { from, to } = bounds(id, center, layout, details);
     let paint = if is_selected { tint(BACKGROUND, 0.0).stroke(ACCENT, 1.5) } else { tint(BACKGROUND, 0.0) };
     let backdrop = Shape::rect(from, (to.x - from.x, to.y - from.y), 5.0, paint);
-    let feet = baseline.moved(0.0, -font.size * 0.95);
+    let feet = baseline.moved(0.0, -client_font(layout.space).size * 0.95);
     let person = Shape::glyph(PERSON, feet, (feet.y - center.y + radius - 1.0) / 21.0, fill(SOFT));
 
-    let label = format!("client {text}");
-    let client = Shape::group(vec![backdrop, person, Shape::text(baseline, text, font).label()]);
-    let client = client.class("client").test(format!("client-{id}")).key(id.to_string());
+    let label = format!("client {}", chosen_name.unwrap_or(first_line));
+    let mut shapes = vec![backdrop, person];
+    shapes.extend(lines.into_iter().map(|(baseline, text)| Shape::text(baseline, text, font).label()));
+    let client = Shape::group(shapes).class("client").test(format!("client-{id}")).key(id.to_string());
     let selection = Selection::Client(id);
     if details.controls && details.tools {
         client.button(selection, label, is_selected).selects(selection)

@@ -1,9 +1,10 @@
 //! Draws the cluster.
 //!
-//! From back to front: partition sides and links, then timers and messages, then clients and nodes with their labels.
+//! From back to front: partition sides, zones and links, then timers and messages, then clients and nodes with their labels.
 //! Moving shapes therefore never cover a name. A [`ClusterPicture`] holds the state that is constant between two
 //! events.
 
+use quorumscope_core::record::{Endpoint, Names};
 use quorumscope_core::types::{LogIndex, NodeId};
 use quorumscope_lab::presentation::explanation::committed::CommitSupport;
 use quorumscope_lab::view::View;
@@ -13,11 +14,11 @@ use super::labels::{LabelContent, NodeLabel};
 use super::log_tail::LogTailRows;
 use super::node_tallies::NodeTallies;
 use super::traffic::LabelHistory;
-use super::{client, faces, failure, labels, node, node_set, violation};
+use super::{client, faces, failure, labels, node, node_set, slow_disk, violation, zones};
 use crate::scene::bundle::{self, Bundle};
 use crate::scene::geometry::Point;
 use crate::scene::glyph;
-use crate::scene::layout::{Layout, PartitionSide};
+use crate::scene::layout::{Layout, PartitionSide, ZoneBox};
 use crate::scene::occupancy::Occupancy;
 use crate::scene::ring::{self, LaneShape, LaneState, NodeShape};
 use crate::scene::route::Routes;
@@ -50,6 +51,7 @@ pub struct ClusterPicture {
     pub label_history: LabelHistory,
     /// The routes of messages, which avoid the nodes' labels and logs.
     pub routes: Routes,
+    names: Names,
     nodes: Vec<(NodeShape, Vec<Shape>)>,
     /// Annotations below the messages, and above the nodes.
     below: Vec<Shape>,
@@ -119,12 +121,22 @@ impl ClusterPicture {
             placed = place_labels(has_notes, has_requests);
         }
 
-        let PlacedLabels { labels, requests, mut occupancy } = placed;
+        let PlacedLabels { mut labels, requests, mut occupancy } = placed;
+        let mut boxes: Vec<Bounds> = labels.iter().filter_map(|label| label.bounds).collect();
+        boxes.extend(name_boxes(&layout));
+        for (shape, label) in shapes.iter().zip(&mut labels) {
+            label.shapes.extend(labels::draw_name(shape, &layout));
+            if details.disks
+                && let Some((tag, bounds)) = slow_disk::draw_tag(shape, &layout, &mut occupancy)
+            {
+                label.shapes.push(tag);
+                boxes.push(bounds);
+            }
+        }
         let violation = violation::draw(view, &layout, details, stale.as_ref(), &mut occupancy);
         let sets =
             if details.quorums { node_set::draw(view, &layout, details, &mut occupancy) } else { Layers::default() };
         let faces = faces::draw(view, &layout, details, &mut occupancy);
-        let mut boxes: Vec<Bounds> = labels.iter().filter_map(|label| label.bounds).collect();
         let failures = failure::draw(view, &layout, &boxes, &mut occupancy);
         let tallies = NodeTallies::new(view, &layout, details, weakened, &mut occupancy);
         let tally_layers = tallies.layers();
@@ -134,6 +146,7 @@ impl ClusterPicture {
             bundles: bundle::in_flight(view),
             label_history: LabelHistory::default(),
             routes,
+            names: view.names.clone(),
             nodes: shapes.into_iter().zip(labels.into_iter().map(|label| label.shapes)).collect(),
             quorum_checks: layout.sides.iter().map(|side| sides::check_quorum(view, &side.nodes, weakened)).collect(),
             has_captions: details.commits || !weakened,
@@ -146,7 +159,7 @@ impl ClusterPicture {
         }
     }
 
-    /// Draws the background layer: partition sides and links.
+    /// Draws the background layer: partition sides, zones and links.
     #[must_use]
     pub fn background(&self, view: &View, selection: Option<Selection>) -> Vec<Shape> {
         let Layout { sides, transition_progress, .. } = &self.layout;
@@ -183,7 +196,12 @@ impl ClusterPicture {
 
         let sides = sides.with_motion(Motion::Opacity(transition_progress * transition_progress));
         let annotations = Shape::group(self.below.clone()).with_motion(Motion::Opacity(*transition_progress));
-        [sides, Shape::group(links), annotations].map(|shape| shape.on_layer(Layer::Background)).into()
+        let mut shapes = vec![sides];
+        if !self.layout.zones.is_empty() {
+            shapes.push(Shape::group(self.layout.zones.iter().map(|zone| zones::draw_box(zone, &view.names)).collect()));
+        }
+        shapes.extend([Shape::group(links), annotations]);
+        shapes.into_iter().map(|shape| shape.on_layer(Layer::Background)).collect()
     }
 
     /// Draws the box around one side of a partition.
@@ -202,9 +220,13 @@ impl ClusterPicture {
     pub fn nodes(&self, highlights: &Highlights) -> Vec<Shape> {
         let layout = &self.layout;
         let mut shapes = Vec::new();
+        if !layout.zones.is_empty() {
+            shapes.push(Shape::group(layout.zones.iter().filter_map(zones::draw_title).collect()).key("zones"));
+        }
         for (id, position) in layout.clients() {
             let is_selected = highlights.selection == Some(Selection::Client(id));
-            shapes.push(client::draw((id, position), layout, self.details, is_selected));
+            let name = self.names.given(Endpoint::Client(id));
+            shapes.push(client::draw((id, position), name, layout, self.details, is_selected));
         }
         for (shape, label) in &self.nodes {
             shapes.push(node::draw(shape, label, layout, self.details, highlights));
@@ -292,7 +314,7 @@ impl ClusterPicture {
     }
 }
 
-/// The space of the nodes, the clients and the captions of partition sides, which no label may cover.
+/// The space of the nodes, the clients, the names and the captions of partition sides, which no label may cover.
 fn fixed_occupancy(nodes: &[NodeShape], layout: &Layout, details: Details) -> Occupancy {
     let mut occupancy = Occupancy::default();
     for shape in nodes {
@@ -304,11 +326,18 @@ fn fixed_occupancy(nodes: &[NodeShape], layout: &Layout, details: Details) -> Oc
     for (id, position) in layout.clients() {
         occupancy.boxes.push(client::bounds(id, position, layout, details));
     }
+    occupancy.boxes.extend(name_boxes(layout));
     for side in &layout.sides {
         let caption_end = Point::new(side.bounds.to.x, side.inside.from.y - 3.0);
         occupancy.boxes.push(Bounds { to: caption_end, ..side.bounds });
     }
     occupancy
+}
+
+/// The space of the names of nodes and zones.
+fn name_boxes(layout: &Layout) -> impl Iterator<Item = Bounds> {
+    let node_names = layout.nodes().filter_map(|(id, _)| Some(layout.node_name(id)?.bounds(layout.final_position(id)?)));
+    node_names.chain(layout.zones.iter().filter_map(ZoneBox::title_bounds))
 }
 
 /// Draws one direction of a link. A wide, invisible stroke serves as the click target.

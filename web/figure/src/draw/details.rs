@@ -1,5 +1,6 @@
 //! The optional elements of the cluster picture, and what its colours mean.
 
+use quorumscope_core::record::Names;
 use quorumscope_core::types::Term;
 use quorumscope_lab::view::View;
 
@@ -20,7 +21,7 @@ pub struct Details {
     pub tallies: bool,
     /// The timers.
     pub timers: bool,
-    /// A disk on each node that is writing.
+    /// A disk on each node that is writing, and the latency of a slow disk.
     pub disks: bool,
     /// The clients and their messages.
     pub clients: bool,
@@ -109,9 +110,12 @@ impl Details {
         if self.values {
             label_lines += 1;
         }
-        if !view.tabs.roster.tabs.is_empty() {
+        // A class keeps its ring while tabs join and leave, so the name of a tab is a line of its label.
+        let is_class = !view.tabs.roster.tabs.is_empty();
+        if is_class {
             label_lines += 1;
         }
+        let names = if is_class { Names::default() } else { view.names.clone() };
 
         let clients = if self.clients { view.clients.keys().copied().collect() } else { Vec::new() };
         let banner = if self.shows_violation(view) {
@@ -121,7 +125,7 @@ impl Details {
         } else {
             None
         };
-        Participants { groups: ring::groups(view), clients, label_lines, has_logs: self.entries, banner }
+        Participants { groups: ring::groups(view), clients, label_lines, has_logs: self.entries, banner, names }
     }
 
     fn shows_violation(self, view: &View) -> bool {

@@ -14,6 +14,7 @@ use super::text_fit::label;
 use super::wording;
 use crate::scene::geometry::Point;
 use crate::scene::layout::{Layout, RIM_WIDTH};
+use crate::scene::names::ShortNames;
 use crate::scene::occupancy::{Occupancy, PlacementRequest};
 use crate::scene::ring;
 use crate::shape::colour::BAD;
@@ -25,12 +26,16 @@ const TEXT_SCALE: f64 = 0.92;
 /// The height of the line above a value, in multiples of the font size.
 const LINE_HEIGHT: f64 = 1.4;
 
+/// The maximum width of a name, in the same unit.
+const MAX_NAME_WIDTH: f64 = 6.5;
+
 /// Draws the faces of all nodes, and reserves their space in `occupancy`. A face that finds no space is left out.
 pub(super) fn draw(view: &View, layout: &Layout, details: Details, occupancy: &mut Occupancy) -> Vec<Shape> {
     let mut shapes = Vec::new();
     for id in view.nodes.keys().copied() {
         let Some(equivocation) = view.equivocation(id) else { continue };
         let Some(center) = layout.final_position(id) else { continue };
+        let names = ShortNames::new(view, MAX_NAME_WIDTH);
         let second_side = ring::second_face_side(&equivocation, layout);
         let [first, second] = &equivocation.faces;
         let term_colour = details.colour(view, Some(equivocation.term));
@@ -43,7 +48,7 @@ pub(super) fn draw(view: &View, layout: &Layout, details: Details, occupancy: &m
                 region: layout.area,
                 may_face_inward: true,
             };
-            if let Some(shape) = draw_face(id, face, colour, request, layout, occupancy) {
+            if let Some(shape) = draw_face(id, face, &names, colour, request, layout, occupancy) {
                 shapes.push(shape.test(format!("face-{id}")).key(format!("face {id} {}", face.label)));
             }
         }
@@ -55,6 +60,7 @@ pub(super) fn draw(view: &View, layout: &Layout, details: Details, occupancy: &m
 fn draw_face(
     liar: NodeId,
     face: &Face,
+    names: &ShortNames,
     colour: Colour,
     request: PlacementRequest,
     layout: &Layout,
@@ -65,7 +71,7 @@ fn draw_face(
     let value = ShownValue { label: face.label.clone(), ..ShownValue::default() };
     let cell_width = style.width(&value) + font_size;
     let cell_height = font_size * CELL_HEIGHT;
-    let mut text = wording::told(&face.recipients);
+    let mut text = wording::told(&face.recipients, names);
     let text_font = font(colour, font_size).bold().halo();
 
     let find_space = |text: &str| {
@@ -76,7 +82,7 @@ fn draw_face(
     let mut bounds = find_space(&text)?;
     let own_distance = bounds.distance(request.center);
     if layout.nodes().any(|(other, position)| other != liar && bounds.distance(position) < own_distance) {
-        text = format!("{liar} {text}");
+        text = format!("{} {text}", names.get(liar));
         bounds = find_space(&text)?;
     }
     occupancy.boxes.push(bounds);

@@ -1,6 +1,6 @@
 //! Draws a failure: a callout with the reason, and an arrow from each rejecting node back to the sender.
 
-use quorumscope_core::record::Endpoint;
+use quorumscope_core::record::{Endpoint, Names};
 use quorumscope_core::types::{LogIndex, NodeId};
 use quorumscope_lab::view::{Failure, View};
 
@@ -10,6 +10,7 @@ use super::text_fit::label;
 use crate::scene::geometry::Point;
 use crate::scene::glyph;
 use crate::scene::layout::Layout;
+use crate::scene::names::ShortNames;
 use crate::scene::occupancy::Occupancy;
 use crate::scene::route::route;
 use crate::shape::colour::{BACKGROUND, BAD, FOREGROUND};
@@ -17,9 +18,8 @@ use crate::shape::{Bounds, Shape, fill, font, stroke};
 
 /// Names the nodes and their action: `n2, n3 voted no`.
 #[must_use]
-pub fn title(failure: &Failure) -> String {
-    let names: Vec<String> = failure.nodes.iter().map(ToString::to_string).collect();
-    format!("{} {}", names.join(", "), failure.predicate)
+pub fn title(failure: &Failure, names: &Names) -> String {
+    format!("{} {}", names.list(&failure.nodes), failure.predicate)
 }
 
 /// Draws the failures of `view`, and reserves their callouts in `occupancy`. The arrows avoid `labels`.
@@ -39,7 +39,7 @@ pub(super) fn draw(view: &View, layout: &Layout, labels: &[Bounds], occupancy: &
             arrows.push(Shape::path(glyph::cross(lane.point_at(0.1), 3.2), stroke(BACKGROUND, 2.0)));
         }
         if let Some(anchor) = anchor
-            && let Some(shape) = draw_callout(failure, anchor, layout, occupancy)
+            && let Some(shape) = draw_callout(view, failure, anchor, layout, occupancy)
         {
             callouts.push(shape);
         }
@@ -49,9 +49,11 @@ pub(super) fn draw(view: &View, layout: &Layout, labels: &[Bounds], occupancy: &
 }
 
 /// Returns `None` if even a small callout would cover a node or a label.
-fn draw_callout(failure: &Failure, anchor: Point, layout: &Layout, occupancy: &mut Occupancy) -> Option<Shape> {
-    let title = title(failure);
-    for scale in [1.1, 0.85] {
+fn draw_callout(view: &View, failure: &Failure, anchor: Point, layout: &Layout, occupancy: &mut Occupancy) -> Option<Shape> {
+    /// The maximum width of a name in a small callout, in multiples of the font size.
+    const MAX_NAME_WIDTH: f64 = 7.0;
+    let short_title = format!("{} {}", ShortNames::new(view, MAX_NAME_WIDTH).list(&failure.nodes), failure.predicate);
+    for (title, scale) in [(title(failure, &view.names), 1.1), (short_title, 0.85)] {
         let font_size = layout.space.font_size * scale;
         let title_font = font(BAD, font_size).bold();
         let reason_font = font(FOREGROUND, font_size);

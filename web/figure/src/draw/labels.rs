@@ -2,17 +2,18 @@
 //!
 //! A label takes the first free position outside the ring. If there is none, it wraps, and then it shrinks. If it still
 //! does not fit, its last lines are omitted; the node's outline and accessible name carry the same information.
+//!
+//! The layout has reserved the space of a name that an author has chosen. The label continues that name if it can.
 
-use quorumscope_core::record::Endpoint;
 use quorumscope_lab::presentation::state::replay_node_state;
 use quorumscope_lab::presentation::view_model::RingStyle;
 use quorumscope_lab::view::View;
 
 use super::cluster::Details;
 use super::log_tail::LogTailRows;
-use super::node;
+use super::{names, node};
 use crate::scene::geometry::Point;
-use crate::scene::layout::{Anchor, Layout, NARROW, PartitionSide, RIM_WIDTH, Space};
+use crate::scene::layout::{Anchor, Layout, NARROW, PartitionSide, PlacedName, RIM_WIDTH, Space};
 use crate::scene::occupancy::{Occupancy, PlacementRequest};
 use crate::scene::ring::NodeShape;
 use crate::scene::sides::QuorumCheck;
@@ -63,6 +64,15 @@ struct LabelForm {
     scale: f64,
 }
 
+/// Where a label is tried.
+#[derive(Clone, Copy)]
+enum Placement {
+    /// In the space that the layout has reserved, if the node has a name or a zone.
+    InCell,
+    /// On any free side of the node.
+    Beside,
+}
+
 /// The forms of a label, in order of preference.
 const FORMS: [LabelForm; 9] = [
     LabelForm { may_face_inward: false, wrap: false, scale: 1.0 },
@@ -92,22 +102,32 @@ pub(super) fn place_node_label(
     };
     let request = placement_request(view, shape, layout, center, logs.is_some());
 
+    let name = layout.node_name(shape.id).map(|name| name.bounds(center));
+    // Zones are close together, and a label in another one would seem to belong there.
+    let request = layout.zone(shape.id).map_or(request, |zone| PlacementRequest { region: zone.bounds, ..request });
+    let has_cell = name.is_some() || layout.zone(shape.id).is_some();
+    let placements: &[Placement] = if has_cell { &[Placement::InCell, Placement::Beside] } else { &[Placement::Beside] };
+
     // Omit the last line only after every form has failed. A log may stand alone.
     let min_lines = if logs.is_some() { 0 } else { 1 };
     for line_count in (min_lines..=lines.len()).rev() {
         let (kept, omitted) = lines.split_at(line_count);
-        for LabelForm { may_face_inward, wrap, scale } in FORMS {
+        let attempts = placements.iter().flat_map(|placement| FORMS.map(|form| (*placement, form)));
+        for (placement, LabelForm { may_face_inward, wrap, scale }) in attempts {
             let font_size = layout.space.font_size * scale;
             let (log_width, log_height) = logs.map_or((0.0, 0.0), |logs| logs.size(font_size));
             let wrapped_lines: Vec<LabelLine> =
                 kept.iter().flat_map(|line| line.scaled_and_wrapped(wrap, scale)).collect();
             let width = wrapped_lines.iter().map(|line| line.font.width(&line.text)).fold(log_width, f64::max);
             let height = wrapped_lines.iter().map(|line| line.font.size * LINE_HEIGHT).sum::<f64>() + log_height;
-            let Some(bounds) =
-                occupancy.find_space_beside(PlacementRequest { may_face_inward, ..request }, (width, height))
-            else {
-                continue;
+            let bounds = match placement {
+                Placement::InCell => Some(cell_bounds(center, name, layout, (width, height)))
+                    .filter(|bounds| occupancy.is_free(*bounds, request.region)),
+                Placement::Beside => {
+                    occupancy.find_space_beside(PlacementRequest { may_face_inward, ..request }, (width, height))
+                }
             };
+            let Some(bounds) = bounds else { continue };
 
             occupancy.boxes.push(bounds);
             let mut shapes = draw_lines(wrapped_lines, bounds, center, shape, layout);
@@ -120,7 +140,27 @@ pub(super) fn place_node_label(
             return NodeLabel { shapes, bounds: Some(bounds), is_complete };
         }
     }
-    NodeLabel { shapes: Vec::new(), bounds: None, is_complete: false }
+    // Without a cell for the label, the clients' requests are not what has taken its space.
+    NodeLabel { shapes: Vec::new(), bounds: None, is_complete: layout.is_cramped }
+}
+
+/// The box of a label that continues the `name` of the node at `center`, or else is below that node.
+fn cell_bounds(center: Point, name: Option<Bounds>, layout: &Layout, (width, height): (f64, f64)) -> Bounds {
+    const GAP: f64 = 2.01;
+    let top = match name {
+        Some(name) if name.to.y < center.y => name.from.y - GAP - height,
+        Some(name) => name.to.y + GAP,
+        None => center.y + layout.radius + RIM_WIDTH + 1.0,
+    };
+    Bounds::new(Point::new(center.x - width / 2.0, top), width, height)
+}
+
+/// Draws the name that an author has chosen for a node, relative to the node's centre.
+pub(super) fn draw_name(shape: &NodeShape, layout: &Layout) -> Option<Shape> {
+    let PlacedName { name, top } = layout.node_name(shape.id)?;
+    let colour = if shape.role_display.ring == RingStyle::Crossed { MUTED } else { FOREGROUND };
+    let lines = names::draw_lines(name, Point::new(0.0, *top), colour, Anchor::Middle);
+    Some(Shape::group(lines).test(format!("name-{}", shape.id)))
 }
 
 /// The lines of a node's label, after the name of its browser tab if it has one.
@@ -131,11 +171,15 @@ fn shown_lines(view: &View, shape: &NodeShape, layout: &Layout, content: LabelCo
     if !has_notes || details.entries {
         lines.retain(|line| line.class != "role note");
     }
-    if let Some(name) = view.tabs.name(Endpoint::Node(shape.id))
-        && !name.is_empty()
+    // If few roles find space, the plain circle has to suffice for the most common one.
+    if layout.is_cramped && shape.role_display.ring == RingStyle::Plain && !shape.is_byzantine {
+        lines.retain(|line| line.class != "role");
+    }
+    if let Some(name) = &shape.name
+        && shape.is_tab
     {
         let font = font(FOREGROUND, layout.space.font_size * 1.3).bold();
-        lines.insert(0, LabelLine { text: name.into(), font, class: "role chosen" });
+        lines.insert(0, LabelLine { text: name.clone(), font, class: "role chosen" });
     }
     lines
 }
@@ -192,7 +236,7 @@ fn draw_lines(lines: Vec<LabelLine>, bounds: Bounds, center: Point, shape: &Node
     for (index, LabelLine { text, font, class }) in lines.into_iter().enumerate() {
         y += font.size * LINE_HEIGHT;
         let baseline = Point::new(x - center.x, y - font.size * 0.33 - center.y);
-        let font = Font { anchor, halo: layout.sides.is_empty(), ..font };
+        let font = Font { anchor, halo: layout.sides.is_empty() && layout.zones.is_empty(), ..font };
         let mut line = Shape::text(baseline, text, font).class(class).label();
         if first_difference == Some(index) {
             line = line.test(format!("differs-{}", shape.id));

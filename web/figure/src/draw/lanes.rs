@@ -5,7 +5,7 @@
 
 use core::ops::Range;
 
-use quorumscope_core::record::Endpoint;
+use quorumscope_core::record::{Endpoint, Names};
 use quorumscope_core::types::{Term, Time};
 use quorumscope_lab::presentation::lanes::{Flight, FlightEnd, Lanes, Round, StateInterval};
 use quorumscope_lab::presentation::view_model::{Glyph, MessageDisplay, MessageKind, VoteTags};
@@ -57,7 +57,7 @@ pub fn static_layer(lanes: &Lanes, layout: &LanesLayout, selection: Option<Selec
         let Some(line) = layout.visible_line(flight) else { continue };
         let (record, copy) = flight.key;
         let is_selected = selection == Some(Selection::Message(record, copy));
-        arrows.push(draw_arrow(flight, line, flight.display.term.map_or(SOFT, colour), is_selected));
+        arrows.push(draw_arrow(flight, &layout.names, line, flight.display.term.map_or(SOFT, colour), is_selected));
     }
 
     let mut symbols = Vec::new();
@@ -67,7 +67,7 @@ pub fn static_layer(lanes: &Lanes, layout: &LanesLayout, selection: Option<Selec
         let circle = Shape::circle(center, 5.3, fill(BACKGROUND).stroke(GOOD, 1.3));
         let check_mark = Shape::path(format!("M{center}m-2.4 0l1.8 2 3-4"), stroke(GOOD, 1.5));
         symbols.push(
-            Shape::group(vec![circle, check_mark]).class("learned").title(wording::commit_learned(*node, *index)),
+            Shape::group(vec![circle, check_mark]).class("learned").title(wording::commit_learned(&layout.names.node(*node), *index)),
         );
     }
     if lanes.flights.len() <= MAX_NAMED_MESSAGES {
@@ -271,6 +271,7 @@ fn draw_state_segment(interval: &StateInterval, layout: &LanesLayout) -> Option<
 
 fn draw_arrow(
     flight: &Flight,
+    names: &Names,
     MessageLine { from, to, is_lost, is_in_flight }: MessageLine,
     colour: Colour,
     is_selected: bool,
@@ -284,12 +285,13 @@ fn draw_arrow(
     } else if !is_in_flight {
         shapes.push(Shape::path(glyph::arrowhead(from, to), tint(colour, opacity)));
     }
-    selectable_message(flight, (from, to), shapes, is_selected)
+    selectable_message(flight, names, (from, to), shapes, is_selected)
 }
 
 /// Groups the shapes of a message, and adds a tooltip and a wide, invisible click target.
 pub(super) fn selectable_message(
     flight: &Flight,
+    names: &Names,
     (from, to): (Point, Point),
     mut shapes: Vec<Shape>,
     is_selected: bool,
@@ -301,6 +303,6 @@ pub(super) fn selectable_message(
         .class_if(matches!(flight.end, FlightEnd::Lost(..)), "lost")
         .class_if(is_selected, "selected")
         .test("flight")
-        .title(wording::describe_flight(flight))
+        .title(wording::describe_flight(flight, names))
         .selects(Selection::Message(record, copy))
 }

@@ -28,15 +28,17 @@ pub use sheet::{height, height_with_pitch, scroll_range, scrolled};
 
 use super::cell::EntryStage;
 use super::text_fit::{LEADING, MARGIN, SMALL, first_fit, label, legend, shrink_to_fit, small, swatch};
-use super::{failure, wording};
+use super::{failure, names, wording, zones};
 use crate::scene::columns::Column;
 use crate::scene::geometry::Point;
 use crate::scene::glyph;
 use crate::scene::layout::{Anchor, Size};
+use crate::scene::names::{FittedName, LINE_HEIGHT, ShortNames, fit_nodes};
 use crate::scene::table::{Cell, Row, Table};
+use crate::scene::zones::title_column_width;
 use crate::shape::colour::{BAD, FOREGROUND, GOOD, MUTED, SOFT};
 use crate::shape::{Font, Layer, Paint, Selection, Shape, fill, font, stroke, tint};
-use sheet::Sheet;
+use sheet::{ICON_WIDTH, Sheet};
 
 /// The share of a folded table's width that the legend leaves to the page's scroll bar, `.log-scroll`.
 const SCROLL_BAR_SHARE: f64 = 0.3;
@@ -48,9 +50,12 @@ const SCROLL_BAR_SHARE: f64 = 0.3;
 pub fn draw(view: &View, size: Size, scroll: Option<LogIndex>, selection: Option<Selection>) -> Vec<Shape> {
     let sheet = Sheet::new(view, size, scroll);
     let mut shapes = vec![index_header(&sheet)];
+    let header = RowHeaders::new(view, &sheet, size);
+    shapes.extend(header.draw_zones(view, &sheet));
     for (row_index, row) in sheet.table.rows.iter().enumerate() {
+        let node_name = view.names.node(row.node);
         shapes.extend(notes::draw_band(&sheet, row_index));
-        let mut parts = row_header(view, row, &sheet, row_index, selection);
+        let mut parts = row_header(view, row, &sheet, &header, row_index, selection);
         parts.extend(snapshot::draw_stored(&sheet, row, row_index));
         let arriving_cells = match row.incoming_snapshot {
             Some(incoming) => incoming.cells_before..incoming.cells_before + incoming.cell_count,
@@ -59,7 +64,7 @@ pub fn draw(view: &View, size: Size, scroll: Option<LogIndex>, selection: Option
         for (offset, cell) in row.cells.iter().enumerate() {
             if !arriving_cells.contains(&offset) {
                 let column = row.compacted_columns as usize + offset;
-                parts.push(slot::draw(cell, row, &sheet, (row_index, column), selection));
+                parts.push(slot::draw(cell, (row, &node_name), &sheet, (row_index, column), selection));
             }
         }
         parts.extend(snapshot::draw_incoming(&sheet, row, row_index));
@@ -119,37 +124,75 @@ fn index_header(sheet: &Sheet) -> Shape {
     Shape::group(shapes).on_layer(Layer::Background)
 }
 
+/// What the headers of all rows share.
+struct RowHeaders {
+    /// The width of the zones' names, to the left of the headers.
+    zone_width: f64,
+    font_size: f64,
+    /// The name of each row.
+    names: Vec<FittedName>,
+}
+
+impl RowHeaders {
+    fn new(view: &View, sheet: &Sheet, size: Size) -> Self {
+        let zone_width = title_column_width(&view.names, size.width);
+        let font_size =
+            if sheet.is_large { (sheet.row_pitch * 0.2).clamp(12.5, 18.0) } else { sheet.font_size().min(11.5) };
+        let (_, cell_height) = sheet.cell_size(1);
+        // A large row keeps a line for the role.
+        let height = if sheet.is_large { (cell_height - LEADING).min(28.0) } else { sheet.row_pitch * 0.92 };
+        let width = sheet.row_header_width - zone_width - MARGIN - ICON_WIDTH - font_size * 0.6;
+        let nodes: Vec<NodeId> = sheet.table.rows.iter().map(|row| row.node).collect();
+        let name_size = if view.names.nodes.is_empty() { font_size * 1.17 } else { (font_size * 1.17).min(13.5) };
+        let names = fit_nodes(view, &nodes, font(FOREGROUND, name_size).bold(), Size { width, height });
+        Self { zone_width, font_size, names }
+    }
+
+    fn draw_zones(&self, view: &View, sheet: &Sheet) -> Vec<Shape> {
+        let (_, cell_height) = sheet.cell_size(1);
+        let margin = sheet.row_pitch * 0.04;
+        let mut rows = Vec::new();
+        for (index, row) in sheet.table.rows.iter().enumerate() {
+            let top = sheet.corner(index, 0).y;
+            rows.push((row.node, top - margin, top + cell_height + margin));
+        }
+        zones::draw_behind_rows(&view.names, &rows, self.zone_width, sheet.row_header_width - 4.0)
+    }
+}
+
 /// Draws a row header: the node's name and status icon. A large row adds its role and term, and a small row its commit
 /// index.
-fn row_header(view: &View, row: &Row, sheet: &Sheet, row_index: usize, selection: Option<Selection>) -> Vec<Shape> {
+fn row_header(view: &View, row: &Row, sheet: &Sheet, headers: &RowHeaders, row_index: usize, selection: Option<Selection>) -> Vec<Shape> {
     let (_, cell_height) = sheet.cell_size(1);
-    let font_size =
-        if sheet.is_large { (sheet.row_pitch * 0.2).clamp(12.5, 18.0) } else { sheet.font_size().min(11.5) };
+    let font_size = headers.font_size;
+    let name = &headers.names[row_index];
+    let left = MARGIN + headers.zone_width;
     let detail_font = font(MUTED, (font_size * 0.74).max(SMALL)).anchor(Anchor::Start);
-    let max_width = sheet.row_header_width - MARGIN - 3.0;
+    let max_width = sheet.row_header_width - left - 3.0;
     let status = match view.nodes.get(&row.node) {
         Some(node) if sheet.is_large => status_lines(view, row, node, detail_font, max_width),
         Some(_) | None => Vec::new(),
     };
-    let line_count = status.len().min(if sheet.row_pitch < 52.0 { 1 } else { 2 });
+    let extra_name_height = name.height() - name.font.size * LINE_HEIGHT;
+    let line_count = status.len().min(if sheet.row_pitch - extra_name_height < 52.0 { 1 } else { 2 });
     let leading = detail_font.size + 2.5;
 
     let middle = sheet.corner(row_index, 0).y + cell_height / 2.0;
-    let name_position = Point::new(MARGIN, middle - line_count as f64 * leading / 2.0);
+    let name_position = Point::new(left, middle - line_count as f64 * leading / 2.0);
     let is_idle = !row.is_running || matches!(row.membership, MemberStatus::Spare | MemberStatus::Standby);
-    let name_font = font(if is_idle { MUTED } else { FOREGROUND }, font_size * 1.17).bold().anchor(Anchor::Start);
-    let icon_position = name_position.moved(name_font.width(&row.node.to_string()) + font_size * 0.75, 0.0);
+    let icon_position = name_position.moved(name.width() + font_size * 0.75, 0.0);
 
     let target = Selection::Node(row.node);
     let button = Shape::rect(
-        Point::new(2.0, sheet.corner(row_index, 0).y),
-        (sheet.row_header_width - 6.0, cell_height),
+        Point::new(headers.zone_width + 2.0, sheet.corner(row_index, 0).y),
+        (sheet.row_header_width - headers.zone_width - 6.0, cell_height),
         5.0,
         Paint::default(),
     );
     let button =
-        button.class("row-name").selects(target).button(target, row.node.to_string(), selection == Some(target));
-    let mut shapes = vec![button.with("data-stop", "names"), label(name_position, row.node.to_string(), name_font)];
+        button.class("row-name").selects(target).button(target, view.names.node(row.node), selection == Some(target));
+    let mut shapes = vec![button.with("data-stop", "names")];
+    shapes.extend(names::draw_centred(name, name_position, if is_idle { MUTED } else { FOREGROUND }, Anchor::Start));
     if row.is_leader {
         shapes
             .push(Shape::glyph(glyph::CROWN, icon_position, font_size / 20.0, fill(FOREGROUND)).title(wording::LEADER));
@@ -162,7 +205,7 @@ fn row_header(view: &View, row: &Row, sheet: &Sheet, row_index: usize, selection
     }
 
     for (line, text) in status.iter().take(line_count).enumerate() {
-        let position = name_position.moved(0.0, font_size * 0.25 + (line + 1) as f64 * leading);
+        let position = name_position.moved(0.0, extra_name_height / 2.0 + font_size * 0.25 + (line + 1) as f64 * leading);
         let font = shrink_to_fit(text, detail_font, max_width);
         shapes.push(label(position, font.fit(text, max_width), font));
     }
@@ -184,7 +227,10 @@ fn status_lines(view: &View, row: &Row, node: &NodeView, font: Font, max_width: 
     let is_vote_for_other = |candidate: &NodeId| *candidate != row.node && node.status.leader.is_none();
     let role = match node.status.voted_for.filter(is_vote_for_other) {
         _ if node.is_byzantine => wording::BYZANTINE.into(),
-        Some(candidate) => wording::voted(candidate),
+        Some(candidate) => {
+            let name_width = (max_width - font.width(&wording::voted(""))) / font.size;
+            wording::voted(&ShortNames::new(view, name_width).get(candidate))
+        }
         None => {
             // A role loses its remark, as in `follower, joining`, before it shrinks.
             let role = view_model::short_role(view, row.node, node);

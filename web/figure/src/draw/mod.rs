@@ -23,6 +23,8 @@ pub mod lanes;
 mod log_tail;
 pub mod logs;
 pub mod names;
+#[cfg(test)]
+mod names_tests;
 mod new_view;
 pub mod node;
 mod node_set;
@@ -32,6 +34,7 @@ pub mod round;
 mod round_margin;
 #[cfg(test)]
 mod round_tests;
+mod slow_disk;
 mod snapshot_card;
 mod svg;
 pub mod tab;
@@ -45,6 +48,7 @@ mod timers;
 pub mod traffic;
 mod violation;
 pub mod wording;
+mod zones;
 
 use quorumscope_core::types::{NodeId, Time};
 use quorumscope_lab::presentation::chart::Chart;

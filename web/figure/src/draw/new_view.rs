@@ -2,14 +2,17 @@
 //!
 //! All lengths are in multiples of the font size, unless they say otherwise.
 
+use quorumscope_core::record::Names;
 use quorumscope_core::types::Term;
 use quorumscope_lab::presentation::view_model::{NewViewTable, Report, ReportColumn};
+use quorumscope_lab::view::View;
 
 use super::board::described;
 use super::text_fit::label;
 use super::{lanes, tally, wording};
 use crate::scene::geometry::Point;
 use crate::scene::layout::{Anchor, Size};
+use crate::scene::names::ShortNames;
 use crate::shape::colour::{FAINT, FOREGROUND, LINE, MUTED};
 use crate::shape::{Font, Shape, font, stroke, tint};
 
@@ -30,6 +33,7 @@ const DETAIL_SIZE: f64 = 0.9;
 #[derive(Clone, Copy)]
 pub(super) struct TableDrawing<'a> {
     pub table: &'a NewViewTable,
+    pub names: &'a ShortNames,
     /// Whether a short title shares its line with the headings of the columns.
     pub is_compact: bool,
     /// The font size of the title, in pixels.
@@ -37,11 +41,19 @@ pub(super) struct TableDrawing<'a> {
 }
 
 impl TableDrawing<'_> {
+    /// The names of the nodes, shortened for the first column.
+    pub fn short_names(view: &View) -> ShortNames {
+        const MAX_NAME_WIDTH: f64 = 6.5;
+        ShortNames::new(view, MAX_NAME_WIDTH)
+    }
+
     /// The size of the frame, in pixels.
     pub fn size(self) -> Size {
         let title_width = self.title_font().width(self.title());
         let name_width =
             if self.is_compact { title_width } else { self.cell_font().width(&wording::term("view", self.table.term)) };
+        let reporter_widths = self.table.reporters.iter().map(|node| self.cell_font().width(&self.names.get(*node)));
+        let name_width = reporter_widths.fold(name_width, f64::max);
         let row_count = self.table.reporters.len() as f64 + 1.0;
         let mut width = title_width.max(name_width + self.columns_width());
         let mut height = 2.0 * PADDING + self.header_height() + row_count * ROW_PITCH + RULE_HEIGHT;
@@ -53,7 +65,7 @@ impl TableDrawing<'_> {
     }
 
     /// Draws the table with its upper left corner at `corner`.
-    pub fn draw(self, corner: Point) -> Shape {
+    pub fn draw(self, corner: Point, whole_names: &Names) -> Shape {
         let Self { table, font_size, .. } = self;
         let size = self.size();
         let colour = lanes::colour(table.term);
@@ -73,7 +85,7 @@ impl TableDrawing<'_> {
             label(Point::new(left, proposal_y), wording::term("view", table.term), Font { colour, ..name_font }),
         ];
         for (row, reporter) in table.reporters.iter().enumerate() {
-            shapes.push(label(Point::new(left, row_middle(row)), reporter.to_string(), name_font));
+            shapes.push(label(Point::new(left, row_middle(row)), self.names.get(*reporter), name_font));
         }
         if self.has_footnote() {
             let position = Point::new(left, proposal_y + (ROW_PITCH + HEADING_HEIGHT) / 2.0 * font_size);
@@ -94,7 +106,7 @@ impl TableDrawing<'_> {
             shapes.push(self.draw_cell(Point::new(x, proposal_y), width, text, term_of(&column.proposal), true));
             column_left = x + width / 2.0;
         }
-        described(Shape::placed(corner, 1.0, shapes), wording::describe_new_view(table)).test("new-view")
+        described(Shape::placed(corner, 1.0, shapes), wording::describe_new_view(table, whole_names)).test("new-view")
     }
 
     /// A certificate has a solid outline. A proposal is dashed like a log entry that is not committed.

@@ -7,6 +7,7 @@ use quorumscope_lab::presentation::members::MemberStatus;
 use quorumscope_lab::presentation::view_model::{self, RingStyle};
 
 use super::cluster::{Details, Highlights};
+use super::slow_disk;
 use crate::scene::geometry::Point;
 use crate::scene::glyph;
 use crate::scene::layout::{Layout, MIN_RADIUS, RIM_WIDTH};
@@ -21,6 +22,9 @@ const DISK_CORNER: (f64, f64) = (1.0, 1.0);
 const METER_CORNER: (f64, f64) = (-1.0, 1.0);
 const BADGE_CORNER: (f64, f64) = (1.0, -1.0);
 const SEAL_CORNER: (f64, f64) = (-1.0, -1.0);
+
+/// The radius of the space that an icon takes, before it is scaled.
+pub(super) const ICON_RADIUS: f64 = 13.0;
 
 /// A timer with less than this share left is drawn thicker.
 const EXPIRING_SHARE: f64 = 0.12;
@@ -167,7 +171,7 @@ fn draw_interior(
 
     let detail_font = Font { colour: detail_colour, ..small_font(layout) };
     let large_font = font(name_colour, (radius * name_scale).max(font_size).min(radius * 0.66)).bold();
-    let name_font = if shape.has_name { detail_font } else { large_font };
+    let name_font = if shape.name.is_some() { detail_font } else { large_font };
     let mut position = Point::new(0.0, radius * baseline);
     let mut shapes = vec![Shape::text(position, shape.id.to_string(), name_font).class("name").label()];
     position.y += name_font.size * 0.2 + detail_font.size * 0.78 + radius * 0.02;
@@ -236,7 +240,7 @@ pub(super) fn occupied_discs(shape: &NodeShape, radius: f64) -> impl Iterator<It
         .into_iter()
         .filter(|(_, is_shown)| *is_shown)
         .map(move |(direction, _)| icon_placement(direction, radius));
-    icon_corners.map(|(center, scale)| (center, 13.0 * scale)).chain([(CENTER, radius + RIM_WIDTH)])
+    icon_corners.map(|(center, scale)| (center, ICON_RADIUS * scale)).chain([(CENTER, radius + RIM_WIDTH)])
 }
 
 fn draw_icons(shape: &NodeShape, colour: Colour, radius: f64, details: Details) -> Vec<Shape> {
@@ -245,8 +249,12 @@ fn draw_icons(shape: &NodeShape, colour: Colour, radius: f64, details: Details) 
         Shape::placed(position, scale, shapes)
     };
     let mut icon_shapes = Vec::new();
-    if details.disks && shape.is_writing {
-        icon_shapes.push(in_corner(DISK_CORNER, disk_icon()).class("disk"));
+    if details.disks
+        && let Some(colour) = slow_disk::colour(shape.disk)
+    {
+        icon_shapes.push(in_corner(DISK_CORNER, slow_disk_icon(colour)).class("slow-disk"));
+    } else if details.disks && shape.is_writing {
+        icon_shapes.push(in_corner(DISK_CORNER, disk_icon(SOFT)).class("disk"));
     }
     if let Some(threat) = &shape.threat {
         icon_shapes.push(in_corner(METER_CORNER, meter(threat.step)).class("meter"));
@@ -288,10 +296,16 @@ fn membership_badge(membership: MemberStatus) -> Option<&'static str> {
 }
 
 /// Draws the icon of a disk write in progress.
-fn disk_icon() -> Vec<Shape> {
-    let side = fill(SOFT).stroke(SOFT, 1.2);
-    let top = fill(BACKGROUND).stroke(SOFT, 1.2);
+fn disk_icon(colour: Colour) -> Vec<Shape> {
+    let side = fill(colour).stroke(colour, 1.2);
+    let top = fill(BACKGROUND).stroke(colour, 1.2);
     vec![Shape::path("M-9-3v6a9 3 0 0 0 18 0v-6", side), Shape::path("M-9-3a9 3 0 0 0 18 0a9 3 0 0 0-18 0", top)]
+}
+
+/// Draws the icon of a disk that is slow or hangs.
+fn slow_disk_icon(colour: Colour) -> Vec<Shape> {
+    let rim = Shape::circle(CENTER, ICON_RADIUS, fill(BACKGROUND).stroke(colour, 1.8));
+    vec![rim, Shape::placed(CENTER, 0.9, disk_icon(colour))]
 }
 
 /// Draws the browser window, centred on the origin, that marks a node in a tab.

@@ -8,9 +8,13 @@ use quorumscope_lab::view::View;
 use super::cluster::{Details, Layers};
 use crate::scene::geometry::{Point, atan2};
 use crate::scene::layout::{Layout, RIM_WIDTH};
+use crate::scene::names::ShortNames;
 use crate::scene::occupancy::Occupancy;
 use crate::shape::colour::{BACKGROUND, FOREGROUND};
 use crate::shape::{Bounds, Colour, Shape, fill, font, stroke};
+
+/// The maximum width of a name in a caption, in multiples of the font size.
+const MAX_NAME_WIDTH: f64 = 8.0;
 
 /// Draws the sets of `view`, and reserves the space of their captions in `occupancy`.
 pub(super) fn draw(view: &View, layout: &Layout, details: Details, occupancy: &mut Occupancy) -> Layers {
@@ -41,8 +45,8 @@ pub(super) fn draw(view: &View, layout: &Layout, details: Details, occupancy: &m
     }
     if let [first, second] = &sets[..] {
         let shared: Vec<NodeId> = first.nodes.iter().filter(|node| second.nodes.contains(node)).copied().collect();
-        let names: Vec<String> = shared.iter().map(ToString::to_string).collect();
-        let text = if shared.is_empty() { "no node in both".into() } else { format!("in both: {}", names.join(", ")) };
+        let names = ShortNames::new(view, MAX_NAME_WIDTH).list(&shared);
+        let text = if shared.is_empty() { "no node in both".into() } else { format!("in both: {names}") };
         let middle = layout.area.center();
         let position = if shared.is_empty() { middle } else { centroid(&shared, layout).towards(middle, 0.45) };
         if let Some(caption) = draw_caption(&text, FOREGROUND, position, &[], layout, occupancy) {

@@ -99,7 +99,7 @@ impl NodeTallies {
         let mut tallies = Vec::new();
         for (node, _) in layout.nodes() {
             if let Some(table) = view_model::new_view_table(view, node) {
-                if placed.place_table(node, &table, layout, occupancy) {
+                if placed.place_table(view, node, &table, layout, occupancy) {
                     continue;
                 }
                 placed.lacks_table = true;
@@ -113,7 +113,7 @@ impl NodeTallies {
         if tallies.len() <= MAX_RING_NODES {
             for (node, tally) in tallies {
                 let colour = details.colour(view, Some(tally.term));
-                placed.place_tally(node, tally, colour, layout, occupancy);
+                placed.place_tally(view, node, tally, colour, layout, occupancy);
             }
         }
         placed
@@ -134,22 +134,23 @@ impl NodeTallies {
     }
 
     /// Returns whether the table has found space.
-    fn place_table(&mut self, node: NodeId, table: &NewViewTable, layout: &Layout, occupancy: &mut Occupancy) -> bool {
+    fn place_table(&mut self, view: &View, node: NodeId, table: &NewViewTable, layout: &Layout, occupancy: &mut Occupancy) -> bool {
         // A table names its view, so it is understood even in another side of a partition.
         let mut search = Search::new(node, layout, AMBIGUITY_COST);
+        let names = TableDrawing::short_names(view);
         let mut best = None;
         for (is_compact, scale, cost) in TABLE_FORMS {
-            let drawing = TableDrawing { table, is_compact, font_size: scaled_font_size(layout, scale) };
+            let drawing = TableDrawing { table, names: &names, is_compact, font_size: scaled_font_size(layout, scale) };
             if let Some(bounds) = search.find_better(drawing.size(), cost, occupancy) {
                 best = Some((drawing, bounds));
             }
         }
         let Some((drawing, bounds)) = best else { return false };
-        self.add(node, drawing.draw(bounds.from), bounds, lanes::colour(table.term), layout, occupancy);
+        self.add(node, drawing.draw(bounds.from, &view.names), bounds, lanes::colour(table.term), layout, occupancy);
         true
     }
 
-    fn place_tally(&mut self, node: NodeId, tally: Tally, colour: Colour, layout: &Layout, occupancy: &mut Occupancy) {
+    fn place_tally(&mut self, view: &View, node: NodeId, tally: Tally, colour: Colour, layout: &Layout, occupancy: &mut Occupancy) {
         // On a phone, the log beside the tally has to name the batch.
         let prefers_seats = layout.space.size.width < NARROW && matches!(tally.topic, Topic::Batch(_));
         // In another side of a partition, a tally would seem to count that side's votes.
@@ -166,7 +167,7 @@ impl NodeTallies {
             }
         }
         let Some((style, bounds)) = best else { return };
-        self.add(node, style.draw(node, &tally, bounds.from), bounds, frame_colour(tally.standing), layout, occupancy);
+        self.add(node, style.draw(node, &view.names, &tally, bounds.from), bounds, frame_colour(tally.standing), layout, occupancy);
         self.tallies.push(PlacedTally { node, tally, style, corner: bounds.from });
     }
 

@@ -98,7 +98,7 @@ pub fn static_layer(chart: &Chart, layout: &RoundLayout, selection: Option<Selec
                 Shape::line(arrow.from, arrow.to, stroke(colour, width).opacity(opacity)).class("line"),
                 Shape::path(arrowhead, tint(colour, opacity)),
             ];
-            arrows.push(selectable_message(flight, (arrow.from, arrow.to), shapes, is_selected));
+            arrows.push(selectable_message(flight, &layout.frame.names, (arrow.from, arrow.to), shapes, is_selected));
         }
     }
     vec![

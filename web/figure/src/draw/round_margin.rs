@@ -12,15 +12,17 @@ use quorumscope_lab::view::View;
 
 use super::tally::{self, Form, TallyStyle};
 use super::text_fit::{MARGIN, label, legend, lines, scaled, small};
-use super::{chain, lanes, wording};
+use super::{chain, lanes, names, wording};
 use crate::scene::geometry::Point;
 use crate::scene::layout::{Anchor, Size};
+use crate::scene::names::fit_nodes;
 use crate::scene::steps::{RoundLayout, TALLY_FONT_SIZE, TALLY_ROW, TallyPosition};
 use crate::shape::colour::{FOREGROUND, GOOD, MUTED, SOFT};
 use crate::shape::{Shape, font};
 
-/// The width of the node name in front of a tally below the lanes, in pixels.
-const NAME_WIDTH: f64 = 22.0;
+/// The width of a node's ID and of a chosen name in front of a tally below the lanes, in pixels.
+const ID_WIDTH: f64 = 22.0;
+const NAME_WIDTH: f64 = 52.0;
 /// The maximum height of one line of text, in pixels.
 const LINE_HEIGHT: f64 = 13.0;
 /// The maximum height of a tally beside the lanes, in pixels. More would not fit below the last lane.
@@ -49,7 +51,7 @@ pub(super) fn draw(
             return scaled(shapes, corner, (size.height / height).min(1.0));
         }
         TallyPosition::Beside(_, width) => Size { width, height: (layout.frame.pitch() - 2.0).min(MAX_TALLY_HEIGHT) },
-        TallyPosition::Below(_) => Size { width: half_width - NAME_WIDTH - 2.0, height: TALLY_ROW - 2.0 },
+        TallyPosition::Below(_) => Size { width: half_width - name_width(view) - 2.0, height: TALLY_ROW - 2.0 },
     };
     let states = match view_model::board(view, 1) {
         Some(Board::Tallies(replicas)) => NodeStates::of_replicas(view, chart, &replicas, space, weakened, compared),
@@ -58,7 +60,7 @@ pub(super) fn draw(
     };
 
     let shapes = if let TallyPosition::Below(top) = layout.aside {
-        states.place_below(top, half_width)
+        states.place_below(view, top, half_width)
     } else {
         let left = layout.x(layout.shown.len().max(1)) + 8.0;
         let mut shapes = states.place_beside(layout, left);
@@ -91,7 +93,7 @@ impl NodeStates {
             let style = TallyStyle { form: Form::Full, font_size: TALLY_FONT_SIZE, colour: lanes::colour(tally.term) };
             let style = style.fitted(&tally, space);
             let corner = Point::new(0.0, -style.size(&tally).height / 2.0);
-            let mut shapes = vec![style.draw(*node, &tally, corner)];
+            let mut shapes = vec![style.draw(*node, &view.names, &tally, corner)];
             if let Some(compared) = compared {
                 shapes.extend(style.compared_seats(*node, &tally, corner, compared));
             }
@@ -115,14 +117,16 @@ impl NodeStates {
     }
 
     /// Arranges the states in two columns below `top`, each behind its node's name.
-    fn place_below(self, top: f64, column_width: f64) -> Vec<Shape> {
-        let left = MARGIN + NAME_WIDTH;
+    fn place_below(self, view: &View, top: f64, column_width: f64) -> Vec<Shape> {
+        let left = MARGIN + name_width(view);
         let mut shapes = vec![Shape::placed(Point::new(left, top + 7.0), 1.0, self.heading)];
-        let name_font = font(FOREGROUND, 11.0).bold().anchor(Anchor::End);
-        for (index, (node, mut parts)) in self.nodes.into_iter().enumerate() {
+        let nodes: Vec<NodeId> = self.nodes.iter().map(|(node, _)| *node).collect();
+        let name_space = Size { width: NAME_WIDTH - 4.0, height: TALLY_ROW - 2.0 };
+        let fitted_names = fit_nodes(view, &nodes, font(FOREGROUND, 11.0).bold(), name_space);
+        for (index, ((_, mut parts), name)) in self.nodes.into_iter().zip(fitted_names).enumerate() {
             let x = left + (index % 2) as f64 * column_width;
             let y = top + 14.0 + ((index / 2) as f64 + 0.5) * TALLY_ROW;
-            parts.push(label(Point::new(-4.0, 0.0), node.to_string(), name_font));
+            parts.extend(names::draw_centred(&name, Point::new(-4.0, 0.0), FOREGROUND, Anchor::End));
             shapes.push(Shape::placed(Point::new(x, y), 1.0, parts));
         }
         shapes
@@ -137,6 +141,10 @@ impl NodeStates {
         }
         shapes
     }
+}
+
+fn name_width(view: &View) -> f64 {
+    if view.names.nodes.is_empty() { ID_WIDTH } else { NAME_WIDTH }
 }
 
 /// The tally in which `node` counts the votes of the chart's round.

@@ -7,7 +7,7 @@
 
 use core::f64::consts::TAU;
 
-use quorumscope_core::record::Role;
+use quorumscope_core::record::{DiskSpeed, Names, Role};
 use quorumscope_core::types::{NodeId, Term};
 use quorumscope_lab::presentation::members::MemberStatus;
 pub use quorumscope_lab::presentation::view_model::{RingStyle, Tally, pbft_status_tally};
@@ -146,7 +146,7 @@ impl KnownCluster {
         let style = style.fitted(tally, CORNER_SIZE);
         let is_right = own_position.x > WIDTH / 2.0 + 1.0;
         let left = if is_right { WIDTH - 1.0 - style.size(tally).width } else { 1.0 };
-        style.draw(self.own.id, tally, Point::new(left, 1.0))
+        style.draw(self.own.id, Names::NONE, tally, Point::new(left, 1.0))
     }
 
     fn hue(&self) -> u64 {
@@ -214,7 +214,8 @@ impl KnownCluster {
             is_byzantine: known.is_byzantine,
             second_face_side: None,
             is_tab: false,
-            has_name: known.is_person,
+            name: known.is_person.then(|| known.name.clone()),
+            zone_name: None,
             conviction: known.is_convicted.then(String::new),
             conflict_label: None,
             threat: None,
@@ -224,6 +225,7 @@ impl KnownCluster {
             short_term_label: term_label,
             notes: Vec::new(),
             is_writing: false,
+            disk: DiskSpeed::Normal,
         };
         let space = Space { font_size: FONT_SIZE, ..Size { width: NODE_WIDTH, height: NODE_HEIGHT }.into() };
         let details = Details { roles: has_role, controls: false, ..Details::default() };

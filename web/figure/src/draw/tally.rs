@@ -4,6 +4,7 @@
 //! the number of its voter, and is filled once the vote has arrived. All lengths are in multiples of the font size,
 //! unless they say otherwise.
 
+use quorumscope_core::record::Names;
 use quorumscope_core::types::NodeId;
 use quorumscope_lab::presentation::step::Compared;
 use quorumscope_lab::presentation::view_model::{Seat, SeatRow, Standing, Tally, Topic};
@@ -103,7 +104,7 @@ impl TallyStyle {
     }
 
     /// Draws the tally of `node` with its upper left corner at `corner`.
-    pub fn draw(self, node: NodeId, tally: &Tally, corner: Point) -> Shape {
+    pub fn draw(self, node: NodeId, names: &Names, tally: &Tally, corner: Point) -> Shape {
         let size = self.size(tally);
         let left = SIDE_PADDING * self.font_size;
         let mut shapes = vec![frame(size, self.font_size, frame_colour(tally.standing))];
@@ -123,7 +124,7 @@ impl TallyStyle {
             }
             shapes.extend(self.draw_seats(&row.seats, first_seat));
         }
-        described(Shape::placed(corner, 1.0, shapes), wording::describe_tally(node, tally))
+        described(Shape::placed(corner, 1.0, shapes), wording::describe_tally(node, tally, names))
             .test(format!("tally-{node}"))
     }
 

@@ -3,6 +3,7 @@
 //! Each replica has a cell with its name, its activity and its tally. The board takes the number of columns at which
 //! everything is largest. If that is still too small to read, the tallies shrink to their rows of seats.
 
+use quorumscope_core::record::Endpoint;
 use quorumscope_core::types::NodeId;
 use quorumscope_lab::presentation::step::Compared;
 use quorumscope_lab::presentation::view_model::{self, NewViewTable, Tally};
@@ -14,6 +15,7 @@ use super::text_fit::{LEADING, MARGIN, first_fit, label, legend, scaled, small};
 use super::{lanes, wording};
 use crate::scene::geometry::Point;
 use crate::scene::layout::{Anchor, Size};
+use crate::scene::names::ShortNames;
 use crate::shape::colour::{ACCENT, FOREGROUND, GOOD, MUTED, SURFACE};
 use crate::shape::{Paint, Selection, Shape, fill, font};
 
@@ -28,15 +30,22 @@ const MIN_SEATS_SIZE: Size = Size { width: 60.0, height: 44.0 };
 /// The maximum factor by which a large panel is enlarged.
 const MAX_SCALE: f64 = 1.6;
 
+/// The maximum width of a name, in multiples of the font size.
+const MAX_NAME_WIDTH: f64 = 7.5;
+
 /// The contents of the board.
 pub(super) struct TallyBoard<'a> {
     replicas: Vec<Replica>,
     table: Option<NewViewTable>,
     compared: Option<&'a Compared>,
+    view: &'a View,
+    table_names: ShortNames,
 }
 
 struct Replica {
     node: NodeId,
+    /// The name in the heading. A chosen name is followed by the ID, whose number is on the seats.
+    name: String,
     activity: String,
     /// The label of the last log entry. The Byzantine protocols append an entry when they execute it.
     last_executed: Option<String>,
@@ -64,14 +73,17 @@ struct Arrangement {
 
 impl<'a> TallyBoard<'a> {
     /// `replicas` has each replica with its activity. The replica in `compared` shows the tally that the rule has read.
-    pub fn new(view: &View, replicas: Vec<(NodeId, String)>, weakened: bool, compared: Option<&'a Compared>) -> Self {
-        let mut board = Self { replicas: Vec::new(), table: None, compared };
+    pub fn new(view: &'a View, replicas: Vec<(NodeId, String)>, weakened: bool, compared: Option<&'a Compared>) -> Self {
+        let mut board = Self { replicas: Vec::new(), table: None, compared, view, table_names: TableDrawing::short_names(view) };
+        let names = ShortNames::new(view, MAX_NAME_WIDTH);
         for (node, activity) in replicas {
             let focus = compared.filter(|compared| compared.node == node).and_then(Compared::topic);
             let tally = view_model::tally(view, node, focus, weakened);
             let last_entry = view.nodes.get(&node).and_then(|node| node.log.last());
             let last_executed = last_entry.map(|entry| view_model::entry_display(entry.borrowed()).label);
-            board.replicas.push(Replica { node, activity, last_executed, tally });
+            let has_name = view.names.given(Endpoint::Node(node)).is_some();
+            let name = if has_name { format!("{} ({node})", names.get(node)) } else { node.to_string() };
+            board.replicas.push(Replica { node, name, activity, last_executed, tally });
             if let Some(table) = view_model::new_view_table(view, node)
                 && board.table.as_ref().is_none_or(|other| other.term < table.term)
             {
@@ -106,11 +118,9 @@ impl<'a> TallyBoard<'a> {
             let size = style_of(tally, form).size(tally);
             largest = Size { width: largest.width.max(size.width), height: largest.height.max(size.height) };
         }
-        if form == Form::Full {
-            for replica in &self.replicas {
-                let heading_width = name_width(replica.node) + small(MUTED).width(&replica.activity) + 1.0;
-                largest.width = largest.width.max(heading_width);
-            }
+        for replica in &self.replicas {
+            let activity_width = if form == Form::Full { small(MUTED).width(&replica.activity) } else { 0.0 };
+            largest.width = largest.width.max(name_width(&replica.name) + activity_width + 1.0);
         }
         let cell = Size { width: largest.width + GAP, height: HEADING_HEIGHT + largest.height + GAP / 2.0 };
         let table = self.table_drawing().map_or(Size { width: 0.0, height: 0.0 }, TableDrawing::size);
@@ -144,7 +154,7 @@ impl<'a> TallyBoard<'a> {
             shapes.push(Shape::placed(corner, 1.0, parts).class("votes").test(format!("votes-{}", replica.node)));
         }
         if let Some(table) = self.table_drawing() {
-            shapes.push(table.draw(arrangement.table_corner));
+            shapes.push(table.draw(arrangement.table_corner, &self.view.names));
         }
 
         let height = arrangement.size.height * scale;
@@ -156,10 +166,9 @@ impl<'a> TallyBoard<'a> {
     }
 
     fn draw_cell(&self, replica: &Replica, arrangement: Arrangement, names: Names) -> Vec<Shape> {
-        let Replica { node, tally, .. } = replica;
-        let name = node.to_string();
+        let Replica { node, name, tally, .. } = replica;
         let name_font = font(FOREGROUND, FONT_SIZE).bold().anchor(Anchor::Start);
-        let name_width = name_width(*node);
+        let name_width = name_width(name);
         let y = HEADING_HEIGHT / 2.0;
 
         let mut name_shape = label(Point::new(GAP / 2.0, y), name.clone(), name_font);
@@ -167,7 +176,7 @@ impl<'a> TallyBoard<'a> {
             let is_selected = selected == Some(*node);
             let paint = if is_selected { fill(SURFACE).stroke(ACCENT, 1.5) } else { Paint::default() };
             let background = Shape::rect(Point::default(), (name_width, HEADING_HEIGHT - 1.0), 5.0, paint);
-            let button = background.class("back").button(Selection::Node(*node), name, is_selected);
+            let button = background.class("back").button(Selection::Node(*node), self.view.names.node(*node), is_selected);
             name_shape =
                 Shape::group(vec![button, name_shape.aria_hidden()]).class("lane-name").selects(Selection::Node(*node));
         }
@@ -178,7 +187,7 @@ impl<'a> TallyBoard<'a> {
         if let Some(tally) = tally {
             let style = style_of(tally, arrangement.form);
             let corner = Point::new(0.0, HEADING_HEIGHT);
-            shapes.push(style.draw(*node, tally, corner));
+            shapes.push(style.draw(*node, &self.view.names, tally, corner));
             if let Some(compared) = self.compared {
                 shapes.extend(style.compared_seats(*node, tally, corner, compared));
             }
@@ -191,13 +200,13 @@ impl<'a> TallyBoard<'a> {
     }
 
     fn table_drawing(&self) -> Option<TableDrawing<'_>> {
-        Some(TableDrawing { table: self.table.as_ref()?, is_compact: false, font_size: FONT_SIZE })
+        Some(TableDrawing { table: self.table.as_ref()?, names: &self.table_names, is_compact: false, font_size: FONT_SIZE })
     }
 }
 
 /// The width of a name with its padding, in pixels.
-fn name_width(node: NodeId) -> f64 {
-    font(FOREGROUND, FONT_SIZE).bold().width(&node.to_string()) + GAP
+fn name_width(name: &str) -> f64 {
+    font(FOREGROUND, FONT_SIZE).bold().width(name) + GAP
 }
 
 /// Draws the text beside a replica's name, if it fits. A panel of fixed size may be the only one on a screen, and its

@@ -2,13 +2,12 @@
 
 use crate::scene::geometry::Point;
 use crate::scene::layout::Anchor;
+pub(super) use crate::scene::names::MIN_FONT_SIZE;
 use crate::shape::colour::MUTED;
 use crate::shape::{Colour, Font, Paint, Shape, font};
 
 /// The smallest regular font size, in pixels.
 pub(super) const SMALL: f64 = 10.5;
-/// The minimum font size for text that is shrunk instead of truncated.
-pub(super) const MIN_FONT_SIZE: f64 = 8.5;
 /// The height of a line of small text.
 pub(super) const LEADING: f64 = 15.0;
 /// The left and right margin of a picture, in pixels.

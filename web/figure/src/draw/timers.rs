@@ -1,21 +1,27 @@
 //! Draws each node's timer as a bar. All bars have one scale, so that their timeouts can be compared.
 
+use quorumscope_core::types::NodeId;
 use quorumscope_lab::presentation::view_model;
 use quorumscope_lab::view::View;
 
 use super::cluster::Details;
 use super::text_fit::{MARGIN, label, small};
+use super::{names, zones};
 use crate::scene::geometry::{FixedDecimal, Point};
-use crate::scene::layout::Size;
+use crate::scene::layout::{Anchor, Size};
 use crate::scene::motion::{Micros, timer_left};
+use crate::scene::names::{fit_nodes, widest_node_name};
+use crate::scene::zones::{row_order, title_column_width};
 use crate::shape::colour::{FOREGROUND, LINE, SOFT};
 use crate::shape::{Layer, Motion, Shape, stroke};
 
 /// The duration of a bar of full width. It doubles as needed, so that a new random timeout rarely changes the scale.
 const MIN_SCALE: Micros = Micros(300_000.0);
 /// The widths of the texts before and after a bar, in pixels.
-const NAME_WIDTH: f64 = 30.0;
+const ID_WIDTH: f64 = 30.0;
 const LABEL_WIDTH: f64 = 146.0;
+/// The space between a name and its bar, in pixels.
+const NAME_GAP: f64 = 10.0;
 
 /// Draws a row for each node. The grey bar is the whole timeout, and its filled part is the time left.
 pub(super) fn draw(view: &View, size: Size, time: Micros, details: Details) -> Vec<Shape> {
@@ -24,13 +30,24 @@ pub(super) fn draw(view: &View, size: Size, time: Micros, details: Details) -> V
         scale *= 2.0;
     }
 
-    let width = size.width - MARGIN - NAME_WIDTH - LABEL_WIDTH;
+    let name_font = small(FOREGROUND).bold();
+    let name_width = (widest_node_name(view, name_font) + NAME_GAP + 1.0).min(size.width * 0.25).max(ID_WIDTH);
+    let zone_width = title_column_width(&view.names, size.width);
+    let left = MARGIN + zone_width;
+    let width = size.width - left - name_width - LABEL_WIDTH;
     let pitch = (size.height - MARGIN) / view.nodes.len().max(1) as f64;
     let thickness = (pitch * 0.45).min(10.0);
-    let mut shapes = Vec::new();
-    for (row, (id, node)) in view.nodes.iter().enumerate() {
-        let start = Point::new(MARGIN + NAME_WIDTH, MARGIN / 2.0 + pitch * (row as f64 + 0.5));
-        shapes.push(label(start.moved(-NAME_WIDTH, 0.0), id.to_string(), small(FOREGROUND).bold()));
+    let middle_of = |row: usize| MARGIN / 2.0 + pitch * (row as f64 + 0.5);
+
+    let nodes = row_order(view);
+    let edges = |(row, node): (usize, &NodeId)| (*node, middle_of(row) - pitch * 0.45, middle_of(row) + pitch * 0.45);
+    let rows: Vec<_> = nodes.iter().enumerate().map(edges).collect();
+    let mut shapes = zones::draw_behind_rows(&view.names, &rows, zone_width, left + name_width - NAME_GAP + 3.0);
+    let fitted_names = fit_nodes(view, &nodes, name_font, Size { width: name_width - NAME_GAP, height: pitch * 0.9 });
+    for (row, (id, name)) in nodes.iter().zip(fitted_names).enumerate() {
+        let Some(node) = view.nodes.get(id) else { continue };
+        let start = Point::new(left + name_width, middle_of(row));
+        shapes.extend(names::draw_centred(&name, start.moved(-name_width, 0.0), FOREGROUND, Anchor::Start));
         let Some(timer) = node.status.timer else { continue };
         let Some((remaining, timeout)) = timer_left(node, time) else { continue };
 

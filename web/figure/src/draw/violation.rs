@@ -1,8 +1,7 @@
 //! Draws a violated property: a red banner and frame, with a line between two nodes that disagree, or with the
 //! intervals of a stale read and of the write that it missed.
 
-use quorumscope_core::record::Endpoint;
-use quorumscope_core::types::NodeId;
+use quorumscope_core::record::Names;
 use quorumscope_lab::presentation::view_model::{self, Conflict, ConflictSide};
 use quorumscope_lab::view::View;
 
@@ -10,9 +9,10 @@ use super::cluster::{Details, Layers};
 use super::text_fit::{first_fit, label, shrink_to_fit};
 use crate::scene::geometry::{FixedDecimal, Point};
 use crate::scene::layout::{Anchor, Layout};
+use crate::scene::names::{Name, ShortNames, shorten};
 use crate::scene::occupancy::Occupancy;
 use crate::scene::ring::find_conflict;
-use crate::scene::stale_read::{Interval, StaleRead};
+use crate::scene::stale_read::StaleRead;
 use crate::shape::colour::{BACKGROUND, BAD, GOOD, SOFT};
 use crate::shape::{Bounds, Font, Shape, fill, font, stroke};
 
@@ -48,7 +48,7 @@ pub(super) fn draw(
             if is_allowed { "Stale read: this read mode allows it" } else { "Stale read: linearizability is violated" };
         above.push(draw_heading(banner, title, font_size));
         let panel = Bounds { from: banner.from.moved(2.0, font_size * 1.9), to: banner.to.moved(-2.0, -2.0) };
-        above.extend(draw_intervals(stale, panel, font_size));
+        above.extend(draw_intervals(stale, &view.names, panel, font_size));
     } else if let Some(violation) = view.main_violation() {
         let title = format!("Violated: {}", violation.property);
         let fits_detail = height > font_size * 3.0;
@@ -103,7 +103,7 @@ fn draw_banner_line(banner: Bounds, text: &str, font: Font, y: f64) -> Shape {
 }
 
 /// Draws the write and the read to scale on one time axis, each from its request to its response.
-fn draw_intervals(stale: &StaleRead<'_>, panel: Bounds, font_size: f64) -> Vec<Shape> {
+fn draw_intervals(stale: &StaleRead<'_>, names: &Names, panel: Bounds, font_size: f64) -> Vec<Shape> {
     let StaleRead { write, read, key, .. } = stale;
     let value = stale.value_text();
     let size = (panel.to.x - panel.from.x, panel.to.y - panel.from.y);
@@ -121,18 +121,20 @@ fn draw_intervals(stale: &StaleRead<'_>, panel: Bounds, font_size: f64) -> Vec<S
         label(left.moved(axis_length / 2.0, font_size), "time", small_font),
     ];
 
-    let client_name = |interval: &Interval<'_>| match view_model::client_name(interval.client) {
-        Some(name) => String::from(name),
-        None => interval.client.to_string(),
-    };
+    // A long name must leave space for what its client did.
+    let clients = [write.client, read.client].map(|id| Name { text: names.client(id), id: id.to_string() });
+    let distinct_clients = if write.client == read.client { &clients[..1] } else { &clients[..] };
+    let short_names = shorten(distinct_clients, font(GOOD, font_size * 0.85).bold(), axis_length * 0.2);
+    let writer = &short_names[0];
+    let reader = &short_names[short_names.len() - 1];
     let change = if stale.is_delete {
         format!("deleted {key}")
     } else {
         format!("wrote {}", view_model::request_status(write.operation).request)
     };
     for (interval, text, colour, edge, anchor) in [
-        (write, format!("{} {change} ✓", client_name(write)), GOOD, left, Anchor::Start),
-        (read, format!("then {} read {key}={value}", client_name(read)), BAD, right, Anchor::End),
+        (write, format!("{writer} {change} ✓"), GOOD, left, Anchor::Start),
+        (read, format!("then {reader} read {key}={value}"), BAD, right, Anchor::End),
     ] {
         let start = interval.operation.invoked_at.0 as f64;
         let end = interval.end.0 as f64;
@@ -158,18 +160,22 @@ fn closest_pair(conflict: &Conflict, layout: &Layout) -> Option<(Point, Point)> 
 
 /// Describes `conflict` in one line of `banner`, with as much of each value as fits.
 fn describe_disagreement(view: &View, conflict: &Conflict, details: Details, banner: Bounds, font: Font) -> String {
-    let name = |node: &NodeId| view.tabs.name(Endpoint::Node(*node)).map_or_else(|| node.to_string(), String::from);
-    let nodes = |side: &ConflictSide| Vec::from_iter(side.nodes.iter().map(name)).join(", ");
+    /// The maximum width of a name in the shortest form, in multiples of the font size.
+    const MAX_NAME_WIDTH: f64 = 5.5;
+    let nodes = |side: &ConflictSide| view.names.list(&side.nodes);
     // The first entry that differs need not be the one that wrote the values in the picture.
     if details.values && !details.commits {
         return format!("The copies have diverged: {}", Vec::from_iter(conflict.sides.iter().map(nodes)).join(" ≠ "));
     }
-    let list_sides = |label_of: fn(&ConflictSide) -> &str, separator: &str| {
+    let sentence = |label_of: fn(&ConflictSide) -> &str| {
         let sides = conflict.sides.iter().map(|side| format!("{} on {}", label_of(side), nodes(side)));
-        Vec::from_iter(sides).join(separator)
+        format!("Committed entry {} is {}", conflict.index.0, Vec::from_iter(sides).join(", but "))
     };
-    let sentence = |label_of| format!("Committed entry {} is {}", conflict.index.0, list_sides(label_of, ", but "));
     let max_width = (banner.to.x - banner.from.x - BANNER_PADDING - 1.0) / MIN_BANNER_SCALE;
     let text = first_fit([sentence(|side| &side.long_label), sentence(|side| &side.label)], font, max_width);
-    if text.is_empty() { list_sides(|side| &side.label, " ≠ ") } else { text }
+    if !text.is_empty() {
+        return text;
+    }
+    let names = ShortNames::new(view, MAX_NAME_WIDTH);
+    Vec::from_iter(conflict.sides.iter().map(|side| format!("{} on {}", side.label, names.list(&side.nodes)))).join(" ≠ ")
 }

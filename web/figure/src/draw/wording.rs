@@ -1,6 +1,6 @@
 //! The user-facing strings of lanes, logs and boards. The names of phases, roles and entries come from the lab crate.
 
-use quorumscope_core::record::Endpoint;
+use quorumscope_core::record::{DiskSpeed, Endpoint, Names};
 use quorumscope_core::types::{Digest, LogIndex, NodeId, Term, Time};
 use quorumscope_lab::presentation::lanes::{Flight, FlightEnd};
 use quorumscope_lab::presentation::members::MemberStatus;
@@ -10,6 +10,8 @@ use quorumscope_lab::presentation::view_model::{
 };
 
 use crate::scene::geometry::FixedDecimal;
+use crate::scene::names::ShortNames;
+use crate::scene::ring::describe_disk;
 
 pub(super) const NO_ROUND: &str = "No round near this time";
 pub(super) const REJECTED: &str = "rejected";
@@ -50,7 +52,7 @@ pub(super) const LOCKED: &str = "locked";
 
 /// Describes a message and whether it arrived.
 #[must_use]
-pub fn describe_flight(flight: &Flight) -> String {
+pub fn describe_flight(flight: &Flight, names: &Names) -> String {
     let Flight { from, to, departed, end, display, .. } = flight;
     let outcome = match end {
         FlightEnd::Arrived(time) => format!("arrived at {}", format_time(*time)),
@@ -58,6 +60,8 @@ pub fn describe_flight(flight: &Flight) -> String {
         FlightEnd::InFlight(_) => "has not arrived".into(),
     };
     let request = if matches!(from, Endpoint::Client(_)) { "request " } else { "" };
+    let from = names.given_or_id(*from);
+    let to = names.given_or_id(*to);
     format!("{request}{}, {from} to {to}: sent at {}, {outcome}", display.name, format_time(*departed))
 }
 
@@ -72,7 +76,7 @@ pub(super) fn state_hash(digest: Digest) -> String {
     format!("hash {}", short_hash(digest))
 }
 
-pub(super) fn commit_learned(node: NodeId, index: LogIndex) -> String {
+pub(super) fn commit_learned(node: &str, index: LogIndex) -> String {
     format!("{node} knows that the log up to entry {} is committed", index.0)
 }
 
@@ -88,9 +92,9 @@ pub(super) fn term_comparison(term_word: &str, follower_term: Option<Term>, lead
 }
 
 /// The accessible name of a note below a log.
-pub(super) fn log_note(note: &LogNote) -> String {
+pub(super) fn log_note(note: &LogNote, names: &Names) -> String {
     let mut text = format!("{}: ", note.title);
-    let seats = note.seats.iter().map(|(voter, seat)| (voter.to_string(), seat.counts()));
+    let seats = note.seats.iter().map(|(voter, seat)| (names.node(*voter), seat.counts()));
     for (name, is_counted) in seats.chain(note.slots.iter().cloned()) {
         text += &name;
         text += if is_counted { " ✓, " } else { ", " };
@@ -140,8 +144,8 @@ pub(super) fn executed(request: &str) -> [String; 2] {
 }
 
 /// The accessible name and the tooltip of a tally.
-pub(super) fn describe_tally(node: NodeId, tally: &Tally) -> String {
-    let mut text = format!("{node} on {}: {}", tally.subject, standing(tally.standing));
+pub(super) fn describe_tally(node: NodeId, tally: &Tally, names: &Names) -> String {
+    let mut text = format!("{} on {}: {}", names.node(node), tally.subject, standing(tally.standing));
     for row in &tally.rows {
         text += &format!(". {}: {} of {}", row.label, row.count(), row.needed);
         for (voter, seat) in &row.seats {
@@ -153,7 +157,7 @@ pub(super) fn describe_tally(node: NodeId, tally: &Tally) -> String {
                 Seat::OtherVote => " (for another request)",
                 Seat::Rejection => " (rejected)",
             };
-            text += &format!(", {voter}{remark}");
+            text += &format!(", {}{remark}", names.node(*voter));
         }
     }
     text
@@ -189,30 +193,27 @@ pub(super) fn proposal(column: &ReportColumn) -> String {
 }
 
 /// The accessible name and the tooltip of the table of a new view.
-pub(super) fn describe_new_view(table: &NewViewTable) -> String {
+pub(super) fn describe_new_view(table: &NewViewTable, names: &Names) -> String {
     let mut text = String::from(WHAT_WAS_PREPARED);
     for column in &table.columns {
         text += &format!(" {}:", sequences(column));
         for (reporter, cell) in table.reporters.iter().zip(&column.reports) {
-            text += &format!(" {reporter} reports {},", report(column, cell));
+            text += &format!(" {} reports {},", names.node(*reporter), report(column, cell));
         }
         text += &format!(" so in {}: {}.", term("view", table.term), proposal(column));
     }
     text
 }
 
-/// Describes a subset of `total` nodes: `at all`, `at n1, n2` or `at 3 of 5`.
-pub(super) fn holders(nodes: &[NodeId], total: usize) -> String {
+/// Describes a subset of `total` nodes, from the longest form to the shortest: `at all`, `at n1, n2` or `at 3 of 5`.
+pub(super) fn holders(nodes: &[NodeId], total: usize, names: &Names) -> Vec<String> {
+    let count = format!("at {} of {total}", nodes.len());
     match nodes.len() {
-        0 => String::new(),
-        count if count >= total => "at all".into(),
-        1 | 2 => format!("at {}", node_list(nodes)),
-        count => format!("at {count} of {total}"),
+        0 => Vec::new(),
+        length if length >= total => vec!["at all".into()],
+        1 | 2 => vec![format!("at {}", names.list(nodes)), count],
+        _ => vec![count],
     }
-}
-
-fn node_list(nodes: &[NodeId]) -> String {
-    nodes.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
 }
 
 /// The badge character for a membership status, if it has one.
@@ -277,7 +278,7 @@ pub(super) fn unrecorded(last_index: LogIndex) -> [String; 3] {
     [format!("{} not recorded", entries_up_to(last_index)), "not recorded".into(), "?".into()]
 }
 
-pub(super) fn voted(candidate: NodeId) -> String {
+pub(super) fn voted(candidate: &str) -> String {
     format!("voted {candidate}")
 }
 
@@ -315,14 +316,34 @@ pub(super) fn snapshot_lines(last_index: LogIndex, contents: Option<&SnapshotCon
 }
 
 /// Names the nodes that a Byzantine node has told a value: `told n2, n3`.
-pub(super) fn told(recipients: &[NodeId]) -> String {
+pub(super) fn told(recipients: &[NodeId], names: &ShortNames) -> String {
     /// More names would not fit beside a node.
     const MAX_NAMES: usize = 4;
-    if recipients.len() > MAX_NAMES {
+    const MAX_CHARS: usize = 20;
+    let list = names.list(recipients);
+    if recipients.len() > MAX_NAMES || (recipients.len() > 1 && list.chars().count() > MAX_CHARS) {
         return format!("told {} nodes", recipients.len());
     }
-    let names: Vec<String> = recipients.iter().map(NodeId::to_string).collect();
-    format!("told {}", names.join(", "))
+    format!("told {list}")
+}
+
+/// The accessible name of the region around these `nodes` of the zone at `index`.
+pub(super) fn describe_zone(index: usize, nodes: &[NodeId], names: &Names) -> String {
+    let name = names.zones().get(index).and_then(|zone| zone.name.clone()).unwrap_or_else(|| (index + 1).to_string());
+    format!("zone {name}: {}", names.list(nodes))
+}
+
+/// The lines of the tag of a disk that is slow or hangs, from the widest form to the narrowest.
+pub(super) fn slow_disk_tags(speed: DiskSpeed) -> Vec<Vec<String>> {
+    let Some([problem, detail]) = describe_disk(speed) else { return Vec::new() };
+    let words = detail.split(' ').map(String::from).collect();
+    vec![
+        vec![format!("{problem} {detail}")],
+        vec![problem, detail.clone()],
+        vec!["disk".into(), detail.clone()],
+        vec![detail],
+        words,
+    ]
 }
 
 pub(super) fn discarded(base: LogIndex) -> String {

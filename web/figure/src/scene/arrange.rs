@@ -13,7 +13,7 @@ use crate::shape::Bounds;
 pub const GAP: f64 = 26.0;
 
 /// The minimum node radius that still fits a name.
-const SMALLEST_RADIUS: f64 = 15.0;
+pub(super) const SMALLEST_RADIUS: f64 = 15.0;
 
 /// The share of the preferred spacing that is accepted before nodes shrink below [`MIN_RADIUS`].
 const TIGHT_RATIO: f64 = 0.88;
@@ -148,14 +148,17 @@ fn arrange_in_rows(group_sizes: &[usize], rows: usize, area: Bounds, node: NodeE
     for (row, (top, height)) in rows.iter().zip(divide_by_weight(&heights, area.from.y, area.to.y)) {
         let widths: Vec<f64> = row.iter().map(weight).collect();
         for (count, (left, width)) in row.iter().zip(divide_by_weight(&widths, area.from.x, area.to.x)) {
-            // In a narrow box, the caption takes two lines.
-            let caption_em = if width < node.font_size * 19.0 { 2.7 } else { 1.4 };
-            let caption_height = node.font_size * caption_em + 6.0;
             let bounds = Bounds::new(Point::new(left, top), width, height);
-            groups.push(arrange_in_box(*count, bounds, Some(caption_height), node));
+            groups.push(arrange_in_box(*count, bounds, Some(caption_height(width, node.font_size)), node));
         }
     }
     groups
+}
+
+/// The height of the caption of a side that is `width` pixels wide. In a narrow box, the caption takes two lines.
+pub(super) fn caption_height(width: f64, font_size: f64) -> f64 {
+    let caption_em = if width < font_size * 19.0 { 2.7 } else { 1.4 };
+    font_size * caption_em + 6.0
 }
 
 /// Divides `from..to` in proportion to `weights`, with gaps in between. Yields the start and length of each part.
@@ -238,7 +241,7 @@ fn arrange_in_box(count: usize, bounds: Bounds, caption_height: Option<f64>, nod
 }
 
 /// The part of `width` and `height` that a pattern uses. A pair stays close together, and a ring stays nearly round.
-fn pattern_size(count: usize, radius: f64, width: f64, height: f64) -> (f64, f64) {
+pub(super) fn pattern_size(count: usize, radius: f64, width: f64, height: f64) -> (f64, f64) {
     if count <= 2 {
         let max_distance = radius * 5.0 + 60.0;
         (width.min(max_distance), height.min(max_distance))

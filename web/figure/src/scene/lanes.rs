@@ -3,7 +3,7 @@
 //! Each client and node has a horizontal lane, and time runs to the right. The time window stays fixed while the cursor
 //! moves through its middle, then jumps by half its width. This keeps the lines readable during playback.
 
-use quorumscope_core::record::Endpoint;
+use quorumscope_core::record::{Endpoint, Names};
 use quorumscope_core::types::RecordId;
 use quorumscope_lab::presentation::lanes::{Flight, FlightEnd, Round};
 use quorumscope_lab::view::View;
@@ -12,6 +12,9 @@ use super::geometry::Point;
 use super::layout::Size;
 use super::motion::Micros;
 use super::ruler::Ruler;
+use super::{names, zones};
+use crate::shape::colour::FOREGROUND;
+use crate::shape::font;
 
 /// The height of a row of phase labels above the lanes, in pixels.
 pub const PHASE_ROW_HEIGHT: f64 = 19.0;
@@ -32,6 +35,20 @@ pub fn window(time: Micros, span: Micros, run_start: Micros) -> (Micros, Micros)
     (from, from + span)
 }
 
+/// The width of the lane names in a diagram of `width` pixels. IDs need `id_width` pixels, and chosen names get more.
+pub(super) fn gutter_width(view: &View, width: f64, id_width: f64) -> f64 {
+    const MAX_SHARE: f64 = 0.245;
+    const MAX_WIDTH: f64 = 124.0;
+    const PADDING: f64 = 13.0;
+    let is_drawn = |endpoint: &Endpoint| match endpoint {
+        Endpoint::Node(_) => true,
+        Endpoint::Client(client) => view.clients.contains_key(client),
+    };
+    let chosen = view.names.all_given().filter(|(endpoint, _)| is_drawn(endpoint)).map(|(_, name)| name);
+    let name_width = names::widest(chosen, font(FOREGROUND, 12.0).bold()) + PADDING;
+    name_width.min(width * MAX_SHARE).min(MAX_WIDTH).max(id_width) + zones::title_column_width(&view.names, width)
+}
+
 /// The geometry of the diagram.
 #[derive(Clone, Debug, PartialEq)]
 pub struct LanesLayout {
@@ -39,6 +56,10 @@ pub struct LanesLayout {
     pub size: Size,
     /// The width of the left margin that holds the lane names, in pixels.
     pub gutter: f64,
+    /// The part of `gutter` that holds the names of the zones.
+    pub zone_width: f64,
+    /// The names and zones of the run.
+    pub names: Names,
     /// The y coordinate of the top of the lane area.
     pub top: f64,
     /// The y coordinate of the bottom of the lane area.
@@ -67,19 +88,21 @@ impl LanesLayout {
     #[must_use]
     pub fn new(size: Size, view: &View, (from, to): (Micros, Micros)) -> Self {
         let clients = view.clients.keys().map(|client| Endpoint::Client(*client));
-        let lanes: Vec<Endpoint> = clients.chain(view.nodes.keys().map(|node| Endpoint::Node(*node))).collect();
+        let lanes: Vec<Endpoint> = clients.chain(zones::row_order(view).into_iter().map(Endpoint::Node)).collect();
         let is_narrow = size.width < NARROW_WIDTH;
-        let gutter = if is_narrow { 34.0 } else { 92.0 };
+        let gutter = gutter_width(view, size.width, if is_narrow { 34.0 } else { 92.0 });
         let header_top = if is_narrow { 6.0 } else { LEGEND_HEIGHT };
         let top = header_top + PHASE_ROW_COUNT as f64 * PHASE_ROW_HEIGHT + 22.0;
         let bottom = (size.height - FOOTER_HEIGHT).max(top + 10.0);
-        Self { size, gutter, top, bottom, header_top, ruler: Ruler::new(from, to, size.width - gutter), lanes }
+        let zone_width = zones::title_column_width(&view.names, size.width);
+        let names = view.names.clone();
+        Self { size, gutter, zone_width, names, top, bottom, header_top, ruler: Ruler::new(from, to, size.width - gutter), lanes }
     }
 
     /// Like `new`, but for a figure: one row of phase labels, and node names without roles.
     #[must_use]
     pub fn compact(size: Size, view: &View, (from, to): (Micros, Micros)) -> Self {
-        let gutter = 34.0;
+        let gutter = gutter_width(view, size.width, 34.0);
         let header_top = 6.0;
         let top = header_top + PHASE_ROW_HEIGHT + 12.0;
         let bottom = size.height - 20.0;

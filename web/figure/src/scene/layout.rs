@@ -2,18 +2,21 @@
 //!
 //! A connected cluster is one ring that fills the picture. During a partition, each side is a ring in its own box, with
 //! a gap between the boxes. Clients are placed at the edges. `arrange` computes the node positions, and `occupancy`
-//! places the labels.
+//! places the labels. If the nodes have names or zones, `cells` takes the place of `arrange`.
 
 use litemap::LiteMap;
 use quorumscope_core::internal::small_sort;
 
-use quorumscope_core::record::Endpoint;
+use quorumscope_core::record::{Endpoint, Names};
 use quorumscope_core::types::{ClientId, NodeId};
 use strum::IntoStaticStr;
 
 use super::arrange::{self, NodeExtent};
+use super::cells::{self, Arrangement};
 use super::geometry::{BEND, Lane, Point};
-use crate::shape::Bounds;
+use super::names::{self, FittedName, LINE_HEIGHT, Name};
+use crate::shape::colour::FOREGROUND;
+use crate::shape::{Bounds, Font, font};
 
 /// A size in pixels.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -81,6 +84,8 @@ pub struct Participants {
     pub has_logs: bool,
     /// The report above the nodes.
     pub banner: Option<Banner>,
+    /// The names and zones to reserve space for.
+    pub names: Names,
 }
 
 /// The kind of report above the nodes.
@@ -103,6 +108,46 @@ pub struct PartitionSide {
     pub inside: Bounds,
 }
 
+/// The region of a zone, or of its part on one side of a partition.
+#[derive(Clone, Debug, PartialEq)]
+pub struct ZoneBox {
+    /// The zone's position among the zones of the run.
+    pub index: usize,
+    /// The nodes in this region.
+    pub nodes: Vec<NodeId>,
+    /// The box around the nodes and the title.
+    pub bounds: Bounds,
+    /// The zone's name, if it has one and there is space.
+    pub title: Option<FittedName>,
+}
+
+impl ZoneBox {
+    /// The space of the title.
+    #[must_use]
+    pub fn title_bounds(&self) -> Option<Bounds> {
+        let title = self.title.as_ref()?;
+        Some(Bounds::new(self.bounds.from.moved(TITLE_INSET.x, TITLE_INSET.y), title.width(), title.height()))
+    }
+}
+
+/// The name above or below a node.
+#[derive(Clone, Debug, PartialEq)]
+pub struct PlacedName {
+    /// The lines, which are centred on the node.
+    pub name: FittedName,
+    /// The upper edge relative to the node's centre, in pixels.
+    pub top: f64,
+}
+
+impl PlacedName {
+    /// The space of the name, if its node is at `center`.
+    #[must_use]
+    pub fn bounds(&self, center: Point) -> Bounds {
+        let width = self.name.width();
+        Bounds::new(center.moved(-width / 2.0, self.top), width, self.name.height())
+    }
+}
+
 /// The positions of all static elements.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Layout {
@@ -120,6 +165,14 @@ pub struct Layout {
     pub sides: Vec<PartitionSide>,
     /// The progress of the transition to this layout, from 0 to 1.
     pub transition_progress: f64,
+    /// The regions of the zones.
+    pub zones: Vec<ZoneBox>,
+    /// Whether names or zones have taken the space of the nodes' labels.
+    pub is_cramped: bool,
+    /// Whether the nodes are large enough for the page, and have their whole names and their labels.
+    is_legible: bool,
+    node_names: LiteMap<NodeId, PlacedName>,
+    client_names: LiteMap<ClientId, FittedName>,
     nodes: LiteMap<NodeId, NodePosition>,
     clients: LiteMap<ClientId, Point>,
 }
@@ -147,6 +200,9 @@ pub const RIM_WIDTH: f64 = 11.0;
 /// Below this width, clients are placed below the nodes instead of beside them.
 pub const NARROW: f64 = 560.0;
 
+/// The space beside and above the title of a zone, in pixels.
+pub(super) const TITLE_INSET: Point = Point::new(7.0, 3.0);
+
 /// The margin around the picture, in pixels.
 const MARGIN: f64 = 5.0;
 
@@ -169,14 +225,14 @@ impl Layout {
     }
 
     /// Lays out `participants` within `space`. Returns `None` if the nodes of a ring would be smaller than
-    /// [`MIN_RADIUS`].
+    /// [`MIN_RADIUS`], or if their names would leave no space for their labels.
     #[must_use]
     pub fn without_scrolling(space: Space, participants: &Participants) -> Option<Self> {
         let mut layout = Self::new(space, participants);
         if layout.radius < MIN_RADIUS && participants.has_logs {
             layout = Self::arranged(space, participants, true);
         }
-        if layout.radius >= MIN_RADIUS || layout.nodes.len() > MAX_RING_NODES { Some(layout) } else { None }
+        if layout.is_legible || layout.nodes.len() > MAX_RING_NODES { Some(layout) } else { None }
     }
 
     /// Lays out the nodes and clients of `participants` within `space`, and shrinks the nodes if necessary.
@@ -194,29 +250,36 @@ impl Layout {
         let banner = participants.banner.map(|banner| banner_bounds(banner, space));
         let top = banner.map_or(reserved_top, |banner| banner.to.y - 2.0);
 
+        let client_names = fit_client_names(participants, space, client_radius);
+        let client_extent = ClientExtent::new(client_radius, &client_names);
+
         // The clients take a strip below the nodes, or one on each side.
         let (side_margin, client_strip) = match participants.clients.len() {
             0 => (MARGIN, 0.0),
-            _ if is_narrow => (MARGIN, 2.0 * client_radius + 4.0),
-            _ => (2.0 * client_radius + client_inset(client_radius) + 12.0, 0.0),
+            _ if is_narrow => (MARGIN, 2.0 * client_radius + 4.0 + client_extent.extra_height),
+            _ => (2.0 * client_extent.half_width + client_inset(client_radius) + 12.0, 0.0),
         };
         let area = Bounds {
             from: Point::new(side_margin, top + MARGIN),
             to: Point::new(size.width - side_margin, bottom - client_strip),
         };
 
-        let group_sizes: Vec<usize> = participants.groups.iter().map(Vec::len).collect();
-        let radius = preferred_radius(space, group_sizes.iter().sum(), participants.label_lines);
+        let node_count = participants.groups.iter().map(Vec::len).sum();
+        let radius = preferred_radius(space, node_count, participants.label_lines);
         let extent = NodeExtent { radius, font_size, label_lines: participants.label_lines, is_tight };
-        let (radius, group_layouts) = arrange::arrange(&group_sizes, area, extent);
+        let has_cells = !participants.names.nodes.is_empty() || !participants.names.zones().is_empty();
+        let cells = if has_cells { cells::arrange(participants, area, extent) } else { None };
+        let Arrangement { radius, nodes: placed_nodes, zones, sides, has_label_space, is_complete } = match cells {
+            Some(arrangement) => arrangement,
+            None if has_cells => Arrangement { is_complete: false, ..arrange_rings(participants, area, extent) },
+            None => arrange_rings(participants, area, extent),
+        };
         let mut nodes = Vec::new();
-        let mut sides = Vec::new();
-        for (group, layout) in participants.groups.iter().zip(group_layouts) {
-            for (node, position) in group.iter().zip(layout.positions) {
-                nodes.push((*node, NodePosition { current: position, target: position }));
-            }
-            if participants.groups.len() > 1 {
-                sides.push(PartitionSide { nodes: group.clone(), bounds: layout.bounds, inside: layout.inside });
+        let mut node_names = Vec::new();
+        for (node, position, name) in placed_nodes {
+            nodes.push((node, NodePosition { current: position, target: position }));
+            if let Some(name) = name {
+                node_names.push((node, name));
             }
         }
 
@@ -225,14 +288,14 @@ impl Layout {
         let sides_top = sides.iter().map(|side| side.bounds.from.y).fold(size.height, f64::min);
         let is_one_row = sides.windows(2).all(|pair| pair[0].bounds.to.x < pair[1].bounds.from.x);
         let has_space_above = sides_top - area.from.y > 2.0 * client_radius + 16.0;
-        let are_clients_above = client_count <= sides.len() && is_one_row && has_space_above;
+        let are_clients_above = client_count <= sides.len() && is_one_row && has_space_above && client_names.is_empty();
         let mut clients = Vec::new();
         for (index, client) in participants.clients.iter().enumerate() {
             let position = if are_clients_above {
                 let y = (sides_top - 3.5 * client_radius).max(area.from.y + client_radius);
                 Point::new(sides[index].bounds.center().x, y)
             } else {
-                client_position(index, client_count, size, bottom, client_radius)
+                client_position(index, client_count, size, bottom, client_extent)
             };
             clients.push((*client, position));
         }
@@ -245,6 +308,11 @@ impl Layout {
             banner,
             sides,
             transition_progress: 1.0,
+            zones,
+            is_cramped: !has_label_space,
+            is_legible: is_complete,
+            node_names: small_sort::map(node_names),
+            client_names: small_sort::map(client_names),
             nodes: small_sort::map(nodes),
             clients: small_sort::map(clients),
         }
@@ -261,6 +329,11 @@ impl Layout {
             banner: None,
             sides: Vec::new(),
             transition_progress: 1.0,
+            zones: Vec::new(),
+            is_cramped: false,
+            is_legible: true,
+            node_names: LiteMap::new(),
+            client_names: LiteMap::new(),
             nodes: LiteMap::new(),
             clients: LiteMap::new(),
         }
@@ -281,8 +354,17 @@ impl Layout {
             let start = earlier.clients.get(&client).unwrap_or(&target);
             (client, start.towards(target, transition_progress))
         });
+        // A region starts as the one that held its first node, so a zone divides and merges with its nodes.
+        let mut zones = self.zones.clone();
+        for zone in &mut zones {
+            if let Some(start) = zone.nodes.first().and_then(|node| earlier.zone(*node)) {
+                zone.bounds.from = start.bounds.from.towards(zone.bounds.from, transition_progress);
+                zone.bounds.to = start.bounds.to.towards(zone.bounds.to, transition_progress);
+            }
+        }
         Self {
             radius,
+            zones,
             transition_progress,
             clients: small_sort::map(clients),
             nodes: small_sort::map(nodes),
@@ -310,6 +392,24 @@ impl Layout {
     /// Iterates over all clients and their positions.
     pub fn clients(&self) -> impl Iterator<Item = (ClientId, Point)> {
         self.clients.iter().map(|(client, position)| (*client, *position))
+    }
+
+    /// The name that was chosen for `node`, if it has one and there is space.
+    #[must_use]
+    pub fn node_name(&self, node: NodeId) -> Option<&PlacedName> {
+        self.node_names.get(&node)
+    }
+
+    /// The name of `client`, if any client has a chosen name.
+    #[must_use]
+    pub fn client_name(&self, client: ClientId) -> Option<&FittedName> {
+        self.client_names.get(&client)
+    }
+
+    /// The region that contains `node`, if it is in a zone.
+    #[must_use]
+    pub fn zone(&self, node: NodeId) -> Option<&ZoneBox> {
+        self.zones.iter().find(|zone| zone.nodes.contains(&node))
     }
 
     /// The side of the partition that contains `node`, if there is a partition.
@@ -352,6 +452,69 @@ impl Layout {
     }
 }
 
+/// Arranges the nodes as one ring for each side of a partition.
+fn arrange_rings(participants: &Participants, area: Bounds, extent: NodeExtent) -> Arrangement {
+    let group_sizes: Vec<usize> = participants.groups.iter().map(Vec::len).collect();
+    let (radius, group_layouts) = arrange::arrange(&group_sizes, area, extent);
+    let mut nodes = Vec::new();
+    let mut sides = Vec::new();
+    for (group, layout) in participants.groups.iter().zip(group_layouts) {
+        for (node, position) in group.iter().zip(layout.positions) {
+            nodes.push((*node, position, None));
+        }
+        if participants.groups.len() > 1 {
+            sides.push(PartitionSide { nodes: group.clone(), bounds: layout.bounds, inside: layout.inside });
+        }
+    }
+    Arrangement { radius, nodes, zones: Vec::new(), sides, has_label_space: true, is_complete: radius >= MIN_RADIUS }
+}
+
+/// The font of a client's name.
+#[must_use]
+pub fn client_font(space: Space) -> Font {
+    font(FOREGROUND, (space.font_size * 0.9).max(11.0)).bold()
+}
+
+/// Wraps the names of all clients, if any of them has a chosen name.
+fn fit_client_names(participants: &Participants, space: Space, client_radius: f64) -> Vec<(ClientId, FittedName)> {
+    let Participants { clients, names, .. } = participants;
+    // A client also loses its default name if a node has been given that name.
+    if clients.iter().all(|client| names.client_name(*client) == Names::NONE.client_name(*client)) {
+        return Vec::new();
+    }
+    let font = client_font(space);
+    // In a narrow picture, the clients share one row, and each further line is taken from the nodes.
+    let (width, max_lines) = if space.size.width < NARROW {
+        let share = (space.size.width / 2.0 - 2.0 * client_radius) / clients.len().div_ceil(2) as f64;
+        ((share - 3.0).min(font.size * 9.7), 2.0)
+    } else {
+        (font.size * 7.4, 3.0)
+    };
+    let texts: Vec<Name> = clients.iter().map(|id| Name { text: names.client(*id), id: id.to_string() }).collect();
+    let fitted = names::fit(&texts, font, Size { width, height: max_lines * font.size * LINE_HEIGHT + 0.01 });
+    clients.iter().copied().zip(fitted).collect()
+}
+
+/// The space that each client takes with its name, in pixels.
+#[derive(Clone, Copy)]
+struct ClientExtent {
+    radius: f64,
+    half_width: f64,
+    /// The height of the lines after the first.
+    extra_height: f64,
+}
+
+impl ClientExtent {
+    fn new(radius: f64, names: &[(ClientId, FittedName)]) -> Self {
+        let mut extent = Self { radius, half_width: radius, extra_height: 0.0 };
+        for (_, name) in names {
+            extent.half_width = extent.half_width.max(name.width() / 2.0);
+            extent.extra_height = extent.extra_height.max(name.height() - name.font.size * LINE_HEIGHT);
+        }
+        extent
+    }
+}
+
 /// The box of `banner` at the top of the picture.
 fn banner_bounds(banner: Banner, space: Space) -> Bounds {
     let Space { size, reserved: (reserved_top, _), font_size } = space;
@@ -378,16 +541,17 @@ fn client_inset(client_radius: f64) -> f64 {
 }
 
 /// Places clients in the two lower corners, and further ones beside or above them.
-fn client_position(index: usize, count: usize, size: Size, bottom: f64, client_radius: f64) -> Point {
+fn client_position(index: usize, count: usize, size: Size, bottom: f64, extent: ClientExtent) -> Point {
+    let ClientExtent { radius, half_width, extra_height } = extent;
     let is_narrow = size.width < NARROW;
-    let available = if is_narrow { size.width / 2.0 - 4.0 * client_radius } else { size.height * 0.7 };
+    let available = if is_narrow { size.width / 2.0 - 2.0 * (radius + half_width) } else { size.height * 0.7 };
+    let length = if is_narrow { 2.0 * half_width } else { 2.0 * radius + extra_height };
     let gap_count = count.div_ceil(2).max(2) - 1;
-    let pitch = (available / gap_count as f64).min(2.0 * client_radius + 14.0);
+    let pitch = (available / gap_count as f64).min(length + 14.0);
     let offset = (index / 2) as f64 * pitch;
-    let (inset, rise) =
-        if is_narrow { (MARGIN + 4.0 + offset, 0.0) } else { (client_inset(client_radius), 6.0 + offset) };
-    let x = if index.is_multiple_of(2) { inset + client_radius } else { size.width - inset - client_radius };
-    Point::new(x, bottom - client_radius - rise)
+    let (inset, rise) = if is_narrow { (MARGIN + 4.0 + offset, 0.0) } else { (client_inset(radius), 6.0 + offset) };
+    let x = if index.is_multiple_of(2) { inset + half_width } else { size.width - inset - half_width };
+    Point::new(x, bottom - radius - rise - extra_height)
 }
 
 #[cfg(test)]

@@ -4,15 +4,15 @@
 //! `motion` has the moving shapes.
 
 use quorumscope_core::protocols::hybrid;
-use quorumscope_core::record::{AnyHard, Endpoint, Role};
-use quorumscope_core::types::{NodeId, Term};
+use quorumscope_core::record::{AnyHard, DiskSpeed, Endpoint, Role};
+use quorumscope_core::types::{NodeId, Term, TimeDelta};
 use quorumscope_lab::presentation::equivocation::{Equivocation, Face};
 use quorumscope_lab::presentation::members::MemberStatus;
 use quorumscope_lab::presentation::view_model::{self, Conflict, RingStyle, RoleDisplay, ThreatDisplay};
 use quorumscope_lab::protocols::ProtocolName;
 use quorumscope_lab::view::{Liveness, NodeView, View};
 
-use super::geometry::{Lane, Point};
+use super::geometry::{FixedDecimal, Lane, Point};
 use super::layout::Layout;
 use super::sides::connected_components;
 
@@ -62,8 +62,10 @@ pub struct NodeShape {
     pub second_face_side: Option<f64>,
     /// Whether the node runs in a browser tab.
     pub is_tab: bool,
-    /// Whether a person's name stands beside the node. The id is then drawn small.
-    pub has_name: bool,
+    /// The name that an author or a tab's user has chosen. The id is then drawn small.
+    pub name: Option<String>,
+    /// The name of the node's zone.
+    pub zone_name: Option<String>,
     /// A description of the node's proven misbehaviour, if any.
     pub conviction: Option<String>,
     /// If honest nodes have committed conflicting entries, a label for this node's entry at that index.
@@ -82,6 +84,8 @@ pub struct NodeShape {
     pub notes: Vec<String>,
     /// Whether a disk write is in progress.
     pub is_writing: bool,
+    /// The speed of the node's disk.
+    pub disk: DiskSpeed,
 }
 
 impl NodeShape {
@@ -99,11 +103,15 @@ impl NodeShape {
         }
     }
 
-    /// The accessible name for screen readers: `n1, leader, term 2`.
+    /// The accessible name for screen readers: `n1, leader, term 2`, or `etcd-1 (n1), leader, term 2, in eu-west`.
     #[must_use]
     pub fn label(&self) -> String {
-        let tab_note = if self.is_tab { "browser tab, " } else { "" };
-        let mut label = format!("{}, {tab_note}{}", self.id, self.status_label());
+        let mut label = match &self.name {
+            _ if self.is_tab => format!("{}, browser tab, ", self.id),
+            Some(name) => format!("{name} ({}), ", self.id),
+            None => format!("{}, ", self.id),
+        };
+        label += &self.status_label();
         let is_down = self.role_display.ring == RingStyle::Crossed;
         if !is_down && let Some(term_label) = &self.term_label {
             label += &format!(", {term_label}");
@@ -111,7 +119,34 @@ impl NodeShape {
         for note in self.conflict_label.iter().chain(&self.notes) {
             label += &format!(", {note}");
         }
+        if let Some(zone_name) = &self.zone_name {
+            label += &format!(", in {zone_name}");
+        }
+        if let Some([problem, detail]) = describe_disk(self.disk) {
+            label += &format!(", {problem} {detail}");
+        }
         label
+    }
+}
+
+/// Describes a disk in two parts, unless its speed is normal: `slow disk` and `2 s`.
+#[must_use]
+pub fn describe_disk(speed: DiskSpeed) -> Option<[String; 2]> {
+    match speed {
+        DiskSpeed::Normal => None,
+        DiskSpeed::Slow(latency) => Some(["slow disk".into(), format_latency(latency)]),
+        DiskSpeed::Hung => Some(["disk".into(), "hangs".into()]),
+    }
+}
+
+/// Formats a range of latencies, with one unit for both ends: `2 s`, `250–280 ms`.
+fn format_latency((low, high): (TimeDelta, TimeDelta)) -> String {
+    let (micros_per_unit, unit) = if low.0 >= 1_000_000 { (1_000_000.0, "s") } else { (1_000.0, "ms") };
+    let number = |latency: TimeDelta| FixedDecimal(latency.0 as f64 / micros_per_unit, 2).to_string();
+    if number(low) == number(high) {
+        format!("{} {unit}", number(low))
+    } else {
+        format!("{}–{} {unit}", number(low), number(high))
     }
 }
 
@@ -135,7 +170,8 @@ pub fn nodes(view: &View, layout: &Layout) -> Vec<NodeShape> {
             is_byzantine: node.is_byzantine,
             second_face_side: view.equivocation(*id).map(|equivocation| second_face_side(&equivocation, layout)),
             is_tab: view.tabs.contains(*id),
-            has_name: view.tabs.name(Endpoint::Node(*id)).is_some(),
+            name: view.names.given(Endpoint::Node(*id)).map(String::from),
+            zone_name: view.names.zone_index(*id).and_then(|zone| view.names.zones()[zone].name.clone()),
             conviction: view_model::conviction_display(view, *id).map(|verdict| verdict.text),
             conflict_label: conflict.as_ref().and_then(|conflict| conflict_label(conflict, *id)),
             threat: view_model::threat_display(view, node),
@@ -145,6 +181,7 @@ pub fn nodes(view: &View, layout: &Layout) -> Vec<NodeShape> {
             short_term_label: known_term.map(|term| view_model::term_label(view.protocol_name(), 0, term)),
             notes: view.notes(node),
             is_writing: is_alive(node) && !node.writing.is_empty(),
+            disk: node.disk,
         });
     }
     shapes

@@ -9,7 +9,7 @@ use quorumscope_lab::presentation::view_model::{self, Board};
 use quorumscope_lab::view::View;
 
 use super::geometry::Point;
-use super::lanes::LanesLayout;
+use super::lanes::{LanesLayout, gutter_width};
 use super::layout::{NARROW, Size};
 use super::motion::Micros;
 use crate::shape::{colour, font};
@@ -92,7 +92,7 @@ impl RoundLayout {
             TallyPosition::Beside(left, _) => (left - 8.0, size.height),
             TallyPosition::Below(top) | TallyPosition::Chain(Point { y: top, .. }, _) => (size.width - 8.0, top - 2.0),
         };
-        frame.gutter = if frame.is_narrow() { 32.0 } else { 72.0 };
+        frame.gutter = gutter_width(view, size.width, if frame.is_narrow() { 32.0 } else { 72.0 });
         let available_width = right - frame.gutter;
 
         // Choose the page with the latest column that has begun.

@@ -17,6 +17,7 @@ use quorumscope_lab::view::{Liveness, NodeView, View};
 
 use super::columns::{Column, Divergence, Extent};
 use super::ring::hue_in;
+use super::zones;
 
 /// The contents of the log table.
 #[derive(Clone, Debug, PartialEq)]
@@ -29,7 +30,7 @@ pub struct Table {
     pub decided: Vec<bool>,
     /// The first and last index that are committed without any node knowing it yet.
     pub unknown_commits: Option<(LogIndex, LogIndex)>,
-    /// One row per node.
+    /// One row per node, zone by zone.
     pub rows: Vec<Row>,
 }
 
@@ -99,8 +100,9 @@ pub fn table(view: &View, extent: Extent, scroll: Option<LogIndex>) -> Table {
     let leader = view.leader().and_then(|id| view.nodes.get(&id));
     let members = view.members();
     let mut rows = Vec::new();
-    for (id, node) in &view.nodes {
-        rows.push(build_row(view, *id, node, view.member_status_in(*id, &members), leader, &columns));
+    for id in zones::row_order(view) {
+        let Some(node) = view.nodes.get(&id) else { continue };
+        rows.push(build_row(view, id, node, view.member_status_in(id, &members), leader, &columns));
     }
     Table {
         rows,

@@ -131,6 +131,10 @@ impl Font {
     fn character_width(self, character: char) -> f64 {
         let width_em = match character {
             _ if self.mono => return self.size * 0.61,
+            // Emoji and East Asian scripts have the same width in bold.
+            '\u{1f000}'..='\u{1faff}' => return self.size * 1.3,
+            '\u{2e80}'.. => return self.size,
+            'Æ' | 'æ' | 'Œ' | 'œ' | 'Ж' | 'Ш' | 'Щ' | 'Ю' | 'Ы' | 'ж' | 'ш' | 'щ' | 'ю' => 1.08,
             'i' | 'j' | 'l' | 'I' | ' ' | '.' | ',' | ':' | ';' | '\'' | '·' => 0.31,
             'f' | 'r' | 't' | '-' | '(' | ')' => 0.4,
             'c' | 'k' | 's' | 'v' | 'x' | 'y' | 'z' => 0.57,

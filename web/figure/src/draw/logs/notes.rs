@@ -31,7 +31,7 @@ pub(super) fn draw(view: &View, sheet: &Sheet, row: &Row, row_index: usize) -> O
     let mut width = 0.0;
     for note in view_model::log_notes(view, row.node) {
         let left = if shapes.is_empty() { 0.0 } else { width + 2.0 * TEXT_GAP };
-        let (shape, right) = draw_note(&note, left);
+        let (shape, right) = draw_note(view, &note, left);
         shapes.push(shape);
         width = right;
     }
@@ -52,7 +52,7 @@ pub(super) fn draw_band(sheet: &Sheet, row_index: usize) -> Option<Shape> {
 }
 
 /// Draws a note that starts at `left`, and returns its right edge.
-fn draw_note(note: &LogNote, left: f64) -> (Shape, f64) {
+fn draw_note(view: &View, note: &LogNote, left: f64) -> (Shape, f64) {
     let colour = match note.is_met {
         Some(true) => GOOD,
         Some(false) => BAD,
@@ -73,7 +73,7 @@ fn draw_note(note: &LogNote, left: f64) -> (Shape, f64) {
     }
     x += TEXT_GAP / 2.0;
     shapes.push(label(Point::new(x, 0.0), &note.result, small(colour)));
-    let shape = described(Shape::group(shapes).test("log-tally"), wording::log_note(note));
+    let shape = described(Shape::group(shapes).test("log-tally"), wording::log_note(note, &view.names));
     (shape, x + small(colour).width(&note.result))
 }
 
@@ -172,7 +172,7 @@ mod tests {
         ] {
             let view = view_at(page, ms);
             let tallies: Vec<String> =
-                view_model::log_notes(&view, NodeId(node)).iter().map(wording::log_note).collect();
+                view_model::log_notes(&view, NodeId(node)).iter().map(|note| wording::log_note(note, &view.names)).collect();
             assert_eq!(tallies.join("; "), expected, "{page}");
             let size = Size { height: logs::height(&view, PANEL_SIZE.width), ..PANEL_SIZE };
             assert!(!find_by_test_id(&logs::draw(&view, size, None, None), "log-tally").is_empty(), "{page}");

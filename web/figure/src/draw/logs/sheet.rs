@@ -8,11 +8,15 @@ use quorumscope_lab::presentation::view_model;
 use quorumscope_lab::view::View;
 
 use crate::draw::cell::{self, CellStyle};
-use crate::draw::text_fit::{LEADING, SMALL};
+use crate::draw::text_fit::{LEADING, MARGIN, SMALL};
 use crate::scene::columns::{Divergence, Extent, MIN_FOLDED_COLUMNS, unfolded_count};
 use crate::scene::geometry::Point;
 use crate::scene::layout::Size;
+use crate::scene::names::widest_node_name;
 use crate::scene::table::{self, Table};
+use crate::scene::zones::title_column_width;
+use crate::shape::colour::FOREGROUND;
+use crate::shape::font;
 
 /// The height of the header row of log indices, for small and for large cells.
 const SMALL_HEADER_HEIGHT: f64 = 22.0;
@@ -37,6 +41,8 @@ const TIGHT_SMALL_COLUMN: f64 = 58.0;
 const TIGHT_LARGE_COLUMN: f64 = 42.0;
 /// The minimum column width if the logs hold only no-ops, so that the terms suffice, as in Figure 7 of the Raft paper.
 const TERM_COLUMN: f64 = 22.0;
+/// The space for the icon after a name.
+pub(super) const ICON_WIDTH: f64 = 14.0;
 /// The space to the right of the last column.
 const RIGHT_MARGIN: f64 = 6.0;
 /// Below this width a panel is narrow.
@@ -86,13 +92,19 @@ pub(super) fn is_large(view: &View, size: Size) -> bool {
 }
 
 fn row_header_width(view: &View, size: Size) -> f64 {
-    if is_large(view, size) {
+    const MAX_SHARE: f64 = 0.29;
+    const MAX_WIDTH: f64 = 200.0;
+    let id_width = if is_large(view, size) {
         (large_row_pitch(view, size) * 1.05).max(84.0)
     } else if size.width < 420.0 {
         52.0
     } else {
         92.0
-    }
+    };
+    let name_width = widest_node_name(view, font(FOREGROUND, 13.5).bold());
+    // A chosen name takes the place of the ID, which is about one icon wide.
+    let wanted_width = name_width + if is_large(view, size) { MARGIN + 2.0 * ICON_WIDTH } else { id_width - ICON_WIDTH };
+    wanted_width.min(size.width * MAX_SHARE).min(MAX_WIDTH).max(id_width) + title_column_width(&view.names, size.width)
 }
 
 /// Decides how many columns a panel of this size has.

@@ -23,7 +23,7 @@ pub(super) fn stage(cell: &Cell) -> EntryStage {
 /// Draws the cell at `row_index` and `column`, with the leader's nextIndex and matchIndex markers.
 pub(super) fn draw(
     cell: &Cell,
-    row: &Row,
+    (row, node_name): (&Row, &str),
     sheet: &Sheet,
     (row_index, column): (usize, usize),
     selection: Option<Selection>,
@@ -72,7 +72,7 @@ pub(super) fn draw(
     } else {
         ""
     };
-    let name = format!("{}, index {}, {term}: {}, {state}{remark}", row.node, index.0, display.label);
+    let name = format!("{node_name}, index {}, {term}: {}, {state}{remark}", index.0, display.label);
 
     let corner_radius = 4.0 * sheet.outline_scale();
     let background = background.class("back").button(target, name, selection == Some(target));
