@@ -28,7 +28,7 @@ use crate::protocol::{Evaluation, Outcome, Status};
 use crate::snapshot::{LogBase, SnapshotMeta};
 use crate::storage::Write;
 use crate::types::{
-    ClientId, Digest, Incarnation, LogIndex, MonoTime, NodeId, RecordId, RequestNumber, Term, Time, WriteId,
+    ClientId, Digest, Incarnation, LogIndex, MonoTime, NodeId, RecordId, RequestNumber, Term, Time, TimeDelta, WriteId,
 };
 
 mod any;
@@ -484,8 +484,8 @@ pub enum DiskSpeed {
     /// The disk has about the usual latency.
     #[default]
     Normal,
-    /// The disk's latency is well above the usual one.
-    Slow,
+    /// The disk's latency is well above the usual one. It lies between these two values.
+    Slow(TimeDelta, TimeDelta),
     /// The disk completes no write.
     Hung,
 }

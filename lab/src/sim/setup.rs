@@ -395,7 +395,7 @@ impl Setup {
         if latency.0 >= HUNG_LATENCY {
             DiskSpeed::Hung
         } else if mean(latency) >= threshold {
-            DiskSpeed::Slow
+            DiskSpeed::Slow(latency.0, latency.1)
         } else {
             DiskSpeed::Normal
         }

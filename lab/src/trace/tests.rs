@@ -228,7 +228,10 @@ fn bodies() -> Vec<Body> {
         Body::Paused,
         Body::Resumed,
         Body::LinksCut { cut: vec![(Endpoint::Node(NODE), Endpoint::Client(client))] },
-        Body::ConditionChanged { kind: ConditionKind::DiskLatency(DiskSpeed::Slow), text: "slow disk".into() },
+        Body::ConditionChanged {
+            kind: ConditionKind::DiskLatency(DiskSpeed::Slow(TimeDelta(20_000), TimeDelta(30_000))),
+            text: "slow disk".into(),
+        },
         Body::Decided { index: LogIndex(1), term: Term(1) },
         Body::Violated { property: "p".into(), detail: "d".into() },
         Body::Gap { missing: None },

@@ -167,7 +167,9 @@ impl HostLoop {
         let (speed, text) = match delay.0 / 1_000 {
             0..=FULL_SPEED_DELAY_MS => (DiskSpeed::Normal, format!("the disk of {node} runs at full speed")),
             HUNG_DELAY_MS.. => (DiskSpeed::Hung, format!("the disk of {node} hangs")),
-            millis => (DiskSpeed::Slow, format!("the disk of {node} waits {millis} ms before each write")),
+            millis => {
+                (DiskSpeed::Slow(delay, delay), format!("the disk of {node} waits {millis} ms before each write"))
+            }
         };
         self.record(Some(node), None, Body::ConditionChanged { kind: ConditionKind::DiskLatency(speed), text });
         Ok(())
