@@ -410,7 +410,7 @@ impl ChallengeScreen {
             return None;
         }
         if !view.failures.is_empty() {
-            return Some(crate::words::failures::describe_all(&view.failures));
+            return Some(crate::words::failures::describe_all(&view.failures, &view.names));
         }
         // The picture's banner already reports a violation.
         if !view.violations.is_empty() && self.game.attempt.turns.last()?.status == Status::Solved {

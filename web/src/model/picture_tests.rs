@@ -118,7 +118,8 @@ fn rejections_are_explained_outside_challenges() {
         let slide = &lesson.slides[number - 1];
         let mut page = Page::with_first_scenario();
         page.dispatch(Action::Open { scenario: slide.scenario.clone().into(), at: Some(Micros::from(slide.until)) });
-        let text = failures::describe_all(&page.model.run().cursor.view.failures);
+        let view = &page.model.run().cursor.view;
+        let text = failures::describe_all(&view.failures, &view.names);
         assert!(text.ends_with(reason), "{id}: {text}");
     }
 }

@@ -7,6 +7,7 @@ use quorumscope_core::protocols::hotstuff;
 use quorumscope_core::protocols::hybrid::rounds::event::LinkRejection;
 use quorumscope_core::protocols::paxos::Ballot;
 use quorumscope_core::protocols::pbft::{NewViewRejection, PrePrepareRejection};
+use quorumscope_core::record::Names;
 use quorumscope_core::types::{LogIndex, NodeId, Term};
 use quorumscope_figure::draw::failure::title;
 use quorumscope_lab::presentation::view_model::{self, EntryClass};
@@ -39,8 +40,8 @@ const MALFORMED: &str = "it is malformed";
 
 /// One sentence for each failure.
 #[must_use]
-pub fn describe_all(failures: &[Failure]) -> String {
-    let sentence = |failure: &Failure| format!("{}: {}.", title(failure), failure.reason);
+pub fn describe_all(failures: &[Failure], names: &Names) -> String {
+    let sentence = |failure: &Failure| format!("{}: {}.", title(failure, names), failure.reason);
     failures.iter().map(sentence).collect::<Vec<_>>().join(" ")
 }
 

@@ -126,9 +126,7 @@ impl ClusterPicture {
         boxes.extend(name_boxes(&layout));
         for (shape, label) in shapes.iter().zip(&mut labels) {
             label.shapes.extend(labels::draw_name(shape, &layout));
-            if details.disks
-                && let Some((tag, bounds)) = slow_disk::draw_tag(shape, &layout, &mut occupancy)
-            {
+            if let Some((tag, bounds)) = slow_disk::draw_tag(shape, &layout, &mut occupancy) {
                 label.shapes.push(tag);
                 boxes.push(bounds);
             }
@@ -198,7 +196,8 @@ impl ClusterPicture {
         let annotations = Shape::group(self.below.clone()).with_motion(Motion::Opacity(*transition_progress));
         let mut shapes = vec![sides];
         if !self.layout.zones.is_empty() {
-            shapes.push(Shape::group(self.layout.zones.iter().map(|zone| zones::draw_box(zone, &view.names)).collect()));
+            shapes
+                .push(Shape::group(self.layout.zones.iter().map(|zone| zones::draw_box(zone, &view.names)).collect()));
         }
         shapes.extend([Shape::group(links), annotations]);
         shapes.into_iter().map(|shape| shape.on_layer(Layer::Background)).collect()
@@ -336,7 +335,8 @@ fn fixed_occupancy(nodes: &[NodeShape], layout: &Layout, details: Details) -> Oc
 
 /// The space of the names of nodes and zones.
 fn name_boxes(layout: &Layout) -> impl Iterator<Item = Bounds> {
-    let node_names = layout.nodes().filter_map(|(id, _)| Some(layout.node_name(id)?.bounds(layout.final_position(id)?)));
+    let node_names =
+        layout.nodes().filter_map(|(id, _)| Some(layout.node_name(id)?.bounds(layout.final_position(id)?)));
     node_names.chain(layout.zones.iter().filter_map(ZoneBox::title_bounds))
 }
 

@@ -21,7 +21,7 @@ pub struct Details {
     pub tallies: bool,
     /// The timers.
     pub timers: bool,
-    /// A disk on each node that is writing, and the latency of a slow disk.
+    /// A disk on each node that is writing. A slow disk is a fault, and is always shown.
     pub disks: bool,
     /// The clients and their messages.
     pub clients: bool,

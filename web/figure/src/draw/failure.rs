@@ -49,7 +49,13 @@ pub(super) fn draw(view: &View, layout: &Layout, labels: &[Bounds], occupancy: &
 }
 
 /// Returns `None` if even a small callout would cover a node or a label.
-fn draw_callout(view: &View, failure: &Failure, anchor: Point, layout: &Layout, occupancy: &mut Occupancy) -> Option<Shape> {
+fn draw_callout(
+    view: &View,
+    failure: &Failure,
+    anchor: Point,
+    layout: &Layout,
+    occupancy: &mut Occupancy,
+) -> Option<Shape> {
     /// The maximum width of a name in a small callout, in multiples of the font size.
     const MAX_NAME_WIDTH: f64 = 7.0;
     let short_title = format!("{} {}", ShortNames::new(view, MAX_NAME_WIDTH).list(&failure.nodes), failure.predicate);

@@ -23,6 +23,9 @@ use crate::shape::{Bounds, Font, Shape, font};
 /// The line height, as a multiple of the font size.
 const LINE_HEIGHT: f64 = 1.22;
 
+/// The smallest share of its size to which a label shrinks.
+const MIN_SCALE: f64 = 0.78;
+
 /// The maximum number of state machine values shown next to a node.
 const MAX_VALUES: usize = 2;
 
@@ -82,8 +85,8 @@ const FORMS: [LabelForm; 9] = [
     LabelForm { may_face_inward: true, wrap: false, scale: 1.0 },
     LabelForm { may_face_inward: true, wrap: false, scale: 0.9 },
     LabelForm { may_face_inward: true, wrap: true, scale: 0.9 },
-    LabelForm { may_face_inward: true, wrap: false, scale: 0.78 },
-    LabelForm { may_face_inward: true, wrap: true, scale: 0.78 },
+    LabelForm { may_face_inward: true, wrap: false, scale: MIN_SCALE },
+    LabelForm { may_face_inward: true, wrap: true, scale: MIN_SCALE },
 ];
 
 /// Lays out a node's label relative to the node's centre, and reserves its space in `occupancy`.
@@ -106,7 +109,14 @@ pub(super) fn place_node_label(
     // Zones are close together, and a label in another one would seem to belong there.
     let request = layout.zone(shape.id).map_or(request, |zone| PlacementRequest { region: zone.bounds, ..request });
     let has_cell = name.is_some() || layout.zone(shape.id).is_some();
-    let placements: &[Placement] = if has_cell { &[Placement::InCell, Placement::Beside] } else { &[Placement::Beside] };
+    let placements: &[Placement] =
+        if has_cell { &[Placement::InCell, Placement::Beside] } else { &[Placement::Beside] };
+
+    // A role must not look more important than the name above it. A log needs its size.
+    let max_font_size = match layout.node_name(shape.id) {
+        Some(PlacedName { name, .. }) if logs.is_none() => name.font.size.max(layout.space.font_size * MIN_SCALE),
+        Some(_) | None => f64::INFINITY,
+    };
 
     // Omit the last line only after every form has failed. A log may stand alone.
     let min_lines = if logs.is_some() { 0 } else { 1 };
@@ -115,6 +125,9 @@ pub(super) fn place_node_label(
         let attempts = placements.iter().flat_map(|placement| FORMS.map(|form| (*placement, form)));
         for (placement, LabelForm { may_face_inward, wrap, scale }) in attempts {
             let font_size = layout.space.font_size * scale;
+            if font_size > max_font_size {
+                continue;
+            }
             let (log_width, log_height) = logs.map_or((0.0, 0.0), |logs| logs.size(font_size));
             let wrapped_lines: Vec<LabelLine> =
                 kept.iter().flat_map(|line| line.scaled_and_wrapped(wrap, scale)).collect();

@@ -67,7 +67,9 @@ pub fn static_layer(lanes: &Lanes, layout: &LanesLayout, selection: Option<Selec
         let circle = Shape::circle(center, 5.3, fill(BACKGROUND).stroke(GOOD, 1.3));
         let check_mark = Shape::path(format!("M{center}m-2.4 0l1.8 2 3-4"), stroke(GOOD, 1.5));
         symbols.push(
-            Shape::group(vec![circle, check_mark]).class("learned").title(wording::commit_learned(&layout.names.node(*node), *index)),
+            Shape::group(vec![circle, check_mark])
+                .class("learned")
+                .title(wording::commit_learned(&layout.names.node(*node), *index)),
         );
     }
     if lanes.flights.len() <= MAX_NAMED_MESSAGES {

@@ -162,7 +162,14 @@ impl RowHeaders {
 
 /// Draws a row header: the node's name and status icon. A large row adds its role and term, and a small row its commit
 /// index.
-fn row_header(view: &View, row: &Row, sheet: &Sheet, headers: &RowHeaders, row_index: usize, selection: Option<Selection>) -> Vec<Shape> {
+fn row_header(
+    view: &View,
+    row: &Row,
+    sheet: &Sheet,
+    headers: &RowHeaders,
+    row_index: usize,
+    selection: Option<Selection>,
+) -> Vec<Shape> {
     let (_, cell_height) = sheet.cell_size(1);
     let font_size = headers.font_size;
     let name = &headers.names[row_index];
@@ -205,7 +212,8 @@ fn row_header(view: &View, row: &Row, sheet: &Sheet, headers: &RowHeaders, row_i
     }
 
     for (line, text) in status.iter().take(line_count).enumerate() {
-        let position = name_position.moved(0.0, extra_name_height / 2.0 + font_size * 0.25 + (line + 1) as f64 * leading);
+        let position =
+            name_position.moved(0.0, extra_name_height / 2.0 + font_size * 0.25 + (line + 1) as f64 * leading);
         let font = shrink_to_fit(text, detail_font, max_width);
         shapes.push(label(position, font.fit(text, max_width), font));
     }

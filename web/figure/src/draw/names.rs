@@ -59,7 +59,7 @@ fn draw_zones(layout: &LanesLayout) -> Vec<Shape> {
     if layout.names.zones().is_empty() {
         return Vec::new();
     }
-    let half_height = (layout.pitch() * 0.46).min(14.0);
+    let half_height = (layout.pitch() * 0.46).min(15.0);
     let mut rows = Vec::new();
     for lane in layout.lanes() {
         if let (Endpoint::Node(node), Some(y)) = (lane, layout.y(*lane)) {
@@ -85,10 +85,28 @@ fn fit_names(view: &View, layout: &LanesLayout) -> Vec<FittedName> {
     }
     let width = layout.gutter - layout.zone_width - 12.0;
     let space = Size { width, height: (layout.pitch() * 0.92).min(MAX_NAME_HEIGHT) };
-    names::fit(&lane_names, font(FOREGROUND, (layout.pitch() * 0.85).min(12.0)).bold(), space)
+    let preferred = font(FOREGROUND, (layout.pitch() * 0.85).min(12.0)).bold();
+    let mut fitted = names::fit(&lane_names, preferred, space);
+
+    // The nodes keep a larger font if only a client's name is long. It shows their whole names, so all still differ.
+    let client_count = layout.lanes().iter().filter(|lane| matches!(lane, Endpoint::Client(_))).count();
+    for (shared, own) in
+        fitted[client_count..].iter_mut().zip(names::fit(&lane_names[client_count..], preferred, space))
+    {
+        if own.font != shared.font {
+            *shared = own;
+        }
+    }
+    fitted
 }
 
-fn draw_client_name(view: &View, id: ClientId, chosen: Option<&FittedName>, layout: &LanesLayout, position: Point) -> Shape {
+fn draw_client_name(
+    view: &View,
+    id: ClientId,
+    chosen: Option<&FittedName>,
+    layout: &LanesLayout,
+    position: Point,
+) -> Shape {
     let font = font(SOFT, layout.pitch().min(12.0)).bold().anchor(Anchor::End);
     let name = match view.names.client_name(id) {
         Some(name) if chosen.is_some() || font.width(name) <= layout.gutter - 9.0 => String::from(name),
@@ -98,14 +116,21 @@ fn draw_client_name(view: &View, id: ClientId, chosen: Option<&FittedName>, layo
         Some(chosen) => draw_centred(chosen, position, SOFT, Anchor::End),
         None => vec![label(position, name.clone(), font)],
     };
-    let mut shapes = vec![button_background(layout, position, Paint::default()).button(Selection::Client(id), name, false)];
+    let mut shapes =
+        vec![button_background(layout, position, Paint::default()).button(Selection::Client(id), name, false)];
     shapes.extend(lines.into_iter().map(|line| line.class("name").aria_hidden()));
     Shape::group(shapes).selects(Selection::Client(id))
 }
 
 fn button_background(layout: &LanesLayout, position: Point, paint: Paint) -> Shape {
     let height = layout.pitch().min(30.0);
-    Shape::rect(Point::new(layout.zone_width + 2.0, position.y - height / 2.0), (layout.gutter - layout.zone_width - 6.0, height), 5.0, paint).class("back")
+    Shape::rect(
+        Point::new(layout.zone_width + 2.0, position.y - height / 2.0),
+        (layout.gutter - layout.zone_width - 6.0, height),
+        5.0,
+        paint,
+    )
+    .class("back")
 }
 
 fn draw_node_name(
@@ -142,7 +167,8 @@ fn draw_node_name(
     };
     // The seats of a tally have the number of the ID.
     let role_with_id = format!("{id}, {role}");
-    if view.names.given(Endpoint::Node(id)).is_some() && !role.is_empty() && role_font.width(&role_with_id) <= max_width {
+    if view.names.given(Endpoint::Node(id)).is_some() && !role.is_empty() && role_font.width(&role_with_id) <= max_width
+    {
         role = role_with_id;
     }
     let role_font = shrink_to_fit(&role, role_font, max_width);
@@ -150,15 +176,19 @@ fn draw_node_name(
 
     let name_offset = if role.is_empty() { 0.0 } else { 6.0 };
     let id_name = FittedName { lines: vec![format!("{prefix}{id}")], font: font(FOREGROUND, font_size).bold() };
-    let lines = draw_centred(chosen.unwrap_or(&id_name), position.moved(0.0, -name_offset), colour(FOREGROUND), Anchor::End);
+    let lines =
+        draw_centred(chosen.unwrap_or(&id_name), position.moved(0.0, -name_offset), colour(FOREGROUND), Anchor::End);
     let mut texts: Vec<Shape> = lines.into_iter().map(|line| line.class("name")).collect();
     texts.push(label(position.moved(0.0, 7.0), role, role_font).class("role"));
 
     let status = view_model::status_label(view.role_display(node), view.member_status(id));
     let status = view_model::with_byzantine_remarks(&status, node.is_byzantine, is_convicted);
     let paint = if is_selected { fill(SURFACE) } else { Paint::default() };
-    let button =
-        button_background(layout, position, paint).button(Selection::Node(id), format!("{}, {status}", view.names.node(id)), is_selected);
+    let button = button_background(layout, position, paint).button(
+        Selection::Node(id),
+        format!("{}, {status}", view.names.node(id)),
+        is_selected,
+    );
     Shape::group(vec![button, Shape::group(texts).aria_hidden()])
         .selects(Selection::Node(id))
         .with("data-node", id.to_string())

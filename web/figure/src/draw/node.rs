@@ -249,9 +249,7 @@ fn draw_icons(shape: &NodeShape, colour: Colour, radius: f64, details: Details) 
         Shape::placed(position, scale, shapes)
     };
     let mut icon_shapes = Vec::new();
-    if details.disks
-        && let Some(colour) = slow_disk::colour(shape.disk)
-    {
+    if let Some(colour) = slow_disk::colour(shape.disk) {
         icon_shapes.push(in_corner(DISK_CORNER, slow_disk_icon(colour)).class("slow-disk"));
     } else if details.disks && shape.is_writing {
         icon_shapes.push(in_corner(DISK_CORNER, disk_icon(SOFT)).class("disk"));

@@ -134,7 +134,14 @@ impl NodeTallies {
     }
 
     /// Returns whether the table has found space.
-    fn place_table(&mut self, view: &View, node: NodeId, table: &NewViewTable, layout: &Layout, occupancy: &mut Occupancy) -> bool {
+    fn place_table(
+        &mut self,
+        view: &View,
+        node: NodeId,
+        table: &NewViewTable,
+        layout: &Layout,
+        occupancy: &mut Occupancy,
+    ) -> bool {
         // A table names its view, so it is understood even in another side of a partition.
         let mut search = Search::new(node, layout, AMBIGUITY_COST);
         let names = TableDrawing::short_names(view);
@@ -150,7 +157,15 @@ impl NodeTallies {
         true
     }
 
-    fn place_tally(&mut self, view: &View, node: NodeId, tally: Tally, colour: Colour, layout: &Layout, occupancy: &mut Occupancy) {
+    fn place_tally(
+        &mut self,
+        view: &View,
+        node: NodeId,
+        tally: Tally,
+        colour: Colour,
+        layout: &Layout,
+        occupancy: &mut Occupancy,
+    ) {
         // On a phone, the log beside the tally has to name the batch.
         let prefers_seats = layout.space.size.width < NARROW && matches!(tally.topic, Topic::Batch(_));
         // In another side of a partition, a tally would seem to count that side's votes.
@@ -167,7 +182,14 @@ impl NodeTallies {
             }
         }
         let Some((style, bounds)) = best else { return };
-        self.add(node, style.draw(node, &view.names, &tally, bounds.from), bounds, frame_colour(tally.standing), layout, occupancy);
+        self.add(
+            node,
+            style.draw(node, &view.names, &tally, bounds.from),
+            bounds,
+            frame_colour(tally.standing),
+            layout,
+            occupancy,
+        );
         self.tallies.push(PlacedTally { node, tally, style, corner: bounds.from });
     }
 

@@ -73,8 +73,14 @@ struct Arrangement {
 
 impl<'a> TallyBoard<'a> {
     /// `replicas` has each replica with its activity. The replica in `compared` shows the tally that the rule has read.
-    pub fn new(view: &'a View, replicas: Vec<(NodeId, String)>, weakened: bool, compared: Option<&'a Compared>) -> Self {
-        let mut board = Self { replicas: Vec::new(), table: None, compared, view, table_names: TableDrawing::short_names(view) };
+    pub fn new(
+        view: &'a View,
+        replicas: Vec<(NodeId, String)>,
+        weakened: bool,
+        compared: Option<&'a Compared>,
+    ) -> Self {
+        let mut board =
+            Self { replicas: Vec::new(), table: None, compared, view, table_names: TableDrawing::short_names(view) };
         let names = ShortNames::new(view, MAX_NAME_WIDTH);
         for (node, activity) in replicas {
             let focus = compared.filter(|compared| compared.node == node).and_then(Compared::topic);
@@ -176,7 +182,8 @@ impl<'a> TallyBoard<'a> {
             let is_selected = selected == Some(*node);
             let paint = if is_selected { fill(SURFACE).stroke(ACCENT, 1.5) } else { Paint::default() };
             let background = Shape::rect(Point::default(), (name_width, HEADING_HEIGHT - 1.0), 5.0, paint);
-            let button = background.class("back").button(Selection::Node(*node), self.view.names.node(*node), is_selected);
+            let button =
+                background.class("back").button(Selection::Node(*node), self.view.names.node(*node), is_selected);
             name_shape =
                 Shape::group(vec![button, name_shape.aria_hidden()]).class("lane-name").selects(Selection::Node(*node));
         }
@@ -200,7 +207,12 @@ impl<'a> TallyBoard<'a> {
     }
 
     fn table_drawing(&self) -> Option<TableDrawing<'_>> {
-        Some(TableDrawing { table: self.table.as_ref()?, names: &self.table_names, is_compact: false, font_size: FONT_SIZE })
+        Some(TableDrawing {
+            table: self.table.as_ref()?,
+            names: &self.table_names,
+            is_compact: false,
+            font_size: FONT_SIZE,
+        })
     }
 }
 

@@ -177,5 +177,6 @@ fn describe_disagreement(view: &View, conflict: &Conflict, details: Details, ban
         return text;
     }
     let names = ShortNames::new(view, MAX_NAME_WIDTH);
-    Vec::from_iter(conflict.sides.iter().map(|side| format!("{} on {}", side.label, names.list(&side.nodes)))).join(" ≠ ")
+    Vec::from_iter(conflict.sides.iter().map(|side| format!("{} on {}", side.label, names.list(&side.nodes))))
+        .join(" ≠ ")
 }

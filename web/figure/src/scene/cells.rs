@@ -14,7 +14,9 @@ use quorumscope_core::types::NodeId;
 
 use super::arrange::{GAP, NodeExtent, SMALLEST_RADIUS, caption_height, pattern_size};
 use super::geometry::{Point, cos, sin};
-use super::layout::{MAX_RING_NODES, MIN_RADIUS, Participants, PartitionSide, PlacedName, RIM_WIDTH, Size, TITLE_INSET, ZoneBox};
+use super::layout::{
+    MAX_RING_NODES, MIN_RADIUS, Participants, PartitionSide, PlacedName, RIM_WIDTH, Size, TITLE_INSET, ZoneBox,
+};
 use super::names::{self, Breaks, FittedName, LINE_HEIGHT, MIN_FONT_SIZE, Name};
 use super::zones;
 use crate::shape::colour::FOREGROUND;
@@ -152,7 +154,8 @@ impl Cluster {
             for block_columns in 1..=most_blocks.min(MAX_COLUMNS) {
                 let has_short_row = |side: &Vec<Block>| side.len() > block_columns && side.len() % block_columns > 0;
                 for node_columns in 1..=most_nodes.min(MAX_COLUMNS) {
-                    let plan = Plan { side_columns, block_columns, is_short_row_first: true, node_columns, is_ring: false };
+                    let plan =
+                        Plan { side_columns, block_columns, is_short_row_first: true, node_columns, is_ring: false };
                     if node_columns > 1 && (3..=MAX_RING_NODES).contains(&most_nodes) {
                         plans.push(Plan { is_ring: true, ..plan });
                     }
@@ -213,32 +216,38 @@ impl Cluster {
 
     /// Rates a division of the area. Messages need space, and pass through nodes that stand in a line.
     fn shape_score(&self, frame: &Frame<'_>, cell: Size) -> f64 {
-        const LINE_COST: f64 = 0.12;
-        const RING_BONUS: f64 = 0.3;
+        const LINE_COST: f64 = 0.24;
+        const NARROW_CAPTION_COST: f64 = 1.0;
+        // Without zones, the picture should look like that of a cluster without names.
+        let ring_bonus = if self.has_zones() { 0.1 } else { 0.7 };
+
         let mut score = 0.3 * (cell.width.min(cell.height) / (7.0 * self.node.radius)).min(1.0);
-        let mut lowest_block_score = RING_BONUS;
+        let mut has_only_rings = true;
         for side in frame.children() {
-            let is_one_line = side.width().cells.min(side.height().cells) < 1.5;
-            if is_one_line && side.width().cells.max(side.height().cells) > 2.5 {
-                score -= 2.0 * LINE_COST;
+            let columns = side.width().cells;
+            let rows = side.height().cells;
+            let are_nodes_in_line = columns.min(rows) < 1.5 && columns.max(rows) > 2.5;
+            let are_blocks_in_line = side.children().count() > 2 && side.row_count() == 1;
+            if are_nodes_in_line || are_blocks_in_line {
+                score -= LINE_COST;
             }
-            let has_narrow_caption = side.header > 0.0 && side.size().width < 8.0 * self.node.font_size;
-            if has_narrow_caption {
-                score -= 1.0;
+            if side.header > 0.0 && side.size().width < 8.0 * self.node.font_size {
+                score -= NARROW_CAPTION_COST;
             }
             for block in side.children() {
                 let Contents::Nodes(_, pattern) = &block.contents else { continue };
-                if pattern.count >= 3 && !pattern.is_ring {
-                    let is_line = pattern.columns.min(pattern.rows) < 1.5;
-                    lowest_block_score = lowest_block_score.min(if is_line { RING_BONUS - LINE_COST } else { 0.0 });
-                }
+                has_only_rings &= pattern.is_ring || pattern.count < 3;
             }
         }
         // Sides are easiest to read in a single row.
-        if matches!(&frame.contents, Contents::Rows(rows, _) if rows.len() > 1) {
-            score -= 2.0 * LINE_COST;
+        if frame.row_count() > 1 {
+            score -= LINE_COST;
         }
-        score + lowest_block_score
+        if has_only_rings { score + ring_bonus } else { score }
+    }
+
+    fn has_zones(&self) -> bool {
+        self.sides.iter().flatten().any(|block| block.zone.is_some())
     }
 
     /// The most legible contents of a cell, if their score is above `min_score`.
@@ -313,7 +322,8 @@ impl Cluster {
                 _ if outer_radius >= MIN_RADIUS + RIM_WIDTH => outer_radius - RIM_WIDTH,
                 Detail::Whole | Detail::Shortened => (outer_radius - TIGHT_RIM_WIDTH).min(MIN_RADIUS - 1.0),
             };
-            let radius = radius.min(preferred_radius);
+            // A large node leaves space for the messages to its neighbours.
+            let radius = radius.min(preferred_radius).min((cell.width / 3.4).max(MIN_RADIUS));
             let has_label = label.height > 0.0;
             if radius < min_radius || label.width > cell.width || (has_label && detail == Detail::Outlines) {
                 continue;
@@ -327,7 +337,8 @@ impl Cluster {
                 score += LABEL_BONUS;
             }
             if best.is_none_or(|best| score > best.score) {
-                best = Some(CellStyle { radius, name_font, name_lines, is_shortened: false, label, is_complete, score });
+                best =
+                    Some(CellStyle { radius, name_font, name_lines, is_shortened: false, label, is_complete, score });
             }
         }
         best
@@ -344,9 +355,7 @@ impl Cluster {
             width: name_width.max(2.0 * outer_radius).max(style.label.width),
             height: 2.0 * outer_radius + name_height + style.label.height,
         };
-        // The zones leave a part of the spare space between them, where the messages travel.
-        let inset = Point::new(0.28 * (cell.width - used.width), 0.22 * (cell.height - used.height));
-        let has_zones = self.sides.iter().flatten().any(|block| block.zone.is_some());
+        let has_zones = self.has_zones();
         let mut titles = self.fitted_titles(frame, detail).into_iter();
 
         let mut arrangement = Arrangement {
@@ -366,7 +375,7 @@ impl Cluster {
                 let mut bounds = block_frame.bounds;
                 if has_zones {
                     let title_width = title.as_ref().map_or(0.0, |title| title.width() + 2.0 * TITLE_INSET.x);
-                    bounds = shrunk_block(bounds, block_frame.width().length(cell.width), inset, title_width);
+                    bounds = shrunk_block(block_frame, cell, used, title_width);
                 }
                 if let Some(index) = block.zone {
                     arrangement.zones.push(ZoneBox { index, nodes: block.nodes.clone(), bounds, title });
@@ -385,7 +394,11 @@ impl Cluster {
                         name: name.clone(),
                     });
                     arrangement.nodes.push((*id, centre.moved(0.0, if is_above { offset } else { -offset }), name));
-                    contents.push(Bounds::new(centre.moved(-used.width / 2.0, -used.height / 2.0), used.width, used.height));
+                    contents.push(Bounds::new(
+                        centre.moved(-used.width / 2.0, -used.height / 2.0),
+                        used.width,
+                        used.height,
+                    ));
                     side_nodes.push(*id);
                 }
             }
@@ -459,14 +472,19 @@ impl Cluster {
     }
 }
 
-/// The box of a block that has been given `region`, and whose cells need `natural_width` pixels of it.
-fn shrunk_block(region: Bounds, natural_width: f64, inset: Point, min_width: f64) -> Bounds {
-    /// A block fills its row, unless that makes it much wider than a block of the same size in another row.
+/// The box of a block, whose cells have the size `cell` and need the size `used`. It leaves a part of the spare space
+/// between the zones, where the messages travel.
+fn shrunk_block(block: &Frame<'_>, cell: Size, used: Size, min_width: f64) -> Bounds {
+    /// A block fills its row, unless that makes it much wider than a block of the same size in another row. Its cells
+    /// are no higher than this either, relative to their contents.
     const MAX_STRETCH: f64 = 1.6;
-    let full_width = region.to.x - region.from.x;
-    let width = if full_width > natural_width * MAX_STRETCH { natural_width } else { full_width };
-    let margin = (full_width - (width - 2.0 * inset.x).max(min_width)) / 2.0;
-    Bounds { from: region.from.moved(margin, inset.y), to: region.to.moved(-margin, -inset.y) }
+    let size = block.size();
+    let natural_width = block.width().length(cell.width);
+    let stretched_width = if size.width > natural_width * MAX_STRETCH { natural_width } else { size.width };
+    let width = (stretched_width - 0.56 * (cell.width - used.width)).max(min_width);
+    let max_height = size.height * used.height * MAX_STRETCH / cell.height + block.header;
+    let height = (size.height - 0.44 * (cell.height - used.height)).min(max_height);
+    Bounds::new(block.bounds.center().moved(-width / 2.0, -height / 2.0), width, height)
 }
 
 /// Divides `frames` into rows of `columns` frames, and one that has the rest.
@@ -539,7 +557,8 @@ impl Pattern {
 
     /// Spreads cells of the size `used` over `bounds`. If `is_framed`, they keep some distance from its edges.
     fn centres(&self, bounds: Bounds, used: Size, radius: f64, is_framed: bool) -> Vec<Point> {
-        let free = |length: f64, cells: f64, used: f64| length - if is_framed { used.midpoint(length / cells) } else { used };
+        let free =
+            |length: f64, cells: f64, used: f64| length - if is_framed { used.midpoint(length / cells) } else { used };
         let free_width = free(bounds.to.x - bounds.from.x, self.columns, used.width);
         let free_height = free(bounds.to.y - bounds.from.y, self.rows, used.height);
         let (width, height) = pattern_size(self.count, radius, free_width, free_height);
@@ -607,6 +626,10 @@ impl<'a> Frame<'a> {
     fn children_mut(&mut self) -> impl Iterator<Item = &mut Self> {
         let rows = if let Contents::Rows(rows, _) = &mut self.contents { &mut rows[..] } else { &mut [] };
         rows.iter_mut().flatten()
+    }
+
+    fn row_count(&self) -> usize {
+        if let Contents::Rows(rows, _) = &self.contents { rows.len() } else { 0 }
     }
 
     fn size(&self) -> Size {

@@ -38,7 +38,7 @@ pub fn window(time: Micros, span: Micros, run_start: Micros) -> (Micros, Micros)
 /// The width of the lane names in a diagram of `width` pixels. IDs need `id_width` pixels, and chosen names get more.
 pub(super) fn gutter_width(view: &View, width: f64, id_width: f64) -> f64 {
     const MAX_SHARE: f64 = 0.245;
-    const MAX_WIDTH: f64 = 124.0;
+    const MAX_WIDTH: f64 = 165.0;
     const PADDING: f64 = 13.0;
     let is_drawn = |endpoint: &Endpoint| match endpoint {
         Endpoint::Node(_) => true,
@@ -96,7 +96,17 @@ impl LanesLayout {
         let bottom = (size.height - FOOTER_HEIGHT).max(top + 10.0);
         let zone_width = zones::title_column_width(&view.names, size.width);
         let names = view.names.clone();
-        Self { size, gutter, zone_width, names, top, bottom, header_top, ruler: Ruler::new(from, to, size.width - gutter), lanes }
+        Self {
+            size,
+            gutter,
+            zone_width,
+            names,
+            top,
+            bottom,
+            header_top,
+            ruler: Ruler::new(from, to, size.width - gutter),
+            lanes,
+        }
     }
 
     /// Like `new`, but for a figure: one row of phase labels, and node names without roles.

@@ -259,9 +259,11 @@ impl Layout {
             _ if is_narrow => (MARGIN, 2.0 * client_radius + 4.0 + client_extent.extra_height),
             _ => (2.0 * client_extent.half_width + client_inset(client_radius) + 12.0, 0.0),
         };
+        // A single client is on the left, and its name needs no space on the right.
+        let right_margin = if client_names.len() == 1 { MARGIN } else { side_margin };
         let area = Bounds {
             from: Point::new(side_margin, top + MARGIN),
-            to: Point::new(size.width - side_margin, bottom - client_strip),
+            to: Point::new(size.width - right_margin, bottom - client_strip),
         };
 
         let node_count = participants.groups.iter().map(Vec::len).sum();

@@ -134,15 +134,18 @@ impl NodeShape {
 pub fn describe_disk(speed: DiskSpeed) -> Option<[String; 2]> {
     match speed {
         DiskSpeed::Normal => None,
-        DiskSpeed::Slow(latency) => Some(["slow disk".into(), format_latency(latency)]),
+        DiskSpeed::Slow(low, high) => Some(["slow disk".into(), format_latency(low, high)]),
         DiskSpeed::Hung => Some(["disk".into(), "hangs".into()]),
     }
 }
 
 /// Formats a range of latencies, with one unit for both ends: `2 s`, `250–280 ms`.
-fn format_latency((low, high): (TimeDelta, TimeDelta)) -> String {
+fn format_latency(low: TimeDelta, high: TimeDelta) -> String {
     let (micros_per_unit, unit) = if low.0 >= 1_000_000 { (1_000_000.0, "s") } else { (1_000.0, "ms") };
-    let number = |latency: TimeDelta| FixedDecimal(latency.0 as f64 / micros_per_unit, 2).to_string();
+    let number = |latency: TimeDelta| {
+        let text = FixedDecimal(latency.0 as f64 / micros_per_unit, 2).to_string();
+        String::from(text.trim_end_matches('0').trim_end_matches('.'))
+    };
     if number(low) == number(high) {
         format!("{} {unit}", number(low))
     } else {

@@ -171,8 +171,10 @@ mod tests {
             ("pbft-checkpoints/1", 145, 3, "h=2: s3, s4, s5, s6, H=6; checkpoint s2: n1 ✓, n2 ✓, n3 ✓, n4, ✓ stable"),
         ] {
             let view = view_at(page, ms);
-            let tallies: Vec<String> =
-                view_model::log_notes(&view, NodeId(node)).iter().map(|note| wording::log_note(note, &view.names)).collect();
+            let tallies: Vec<String> = view_model::log_notes(&view, NodeId(node))
+                .iter()
+                .map(|note| wording::log_note(note, &view.names))
+                .collect();
             assert_eq!(tallies.join("; "), expected, "{page}");
             let size = Size { height: logs::height(&view, PANEL_SIZE.width), ..PANEL_SIZE };
             assert!(!find_by_test_id(&logs::draw(&view, size, None, None), "log-tally").is_empty(), "{page}");

@@ -103,7 +103,8 @@ fn row_header_width(view: &View, size: Size) -> f64 {
     };
     let name_width = widest_node_name(view, font(FOREGROUND, 13.5).bold());
     // A chosen name takes the place of the ID, which is about one icon wide.
-    let wanted_width = name_width + if is_large(view, size) { MARGIN + 2.0 * ICON_WIDTH } else { id_width - ICON_WIDTH };
+    let wanted_width =
+        name_width + if is_large(view, size) { MARGIN + 2.0 * ICON_WIDTH } else { id_width - ICON_WIDTH };
     wanted_width.min(size.width * MAX_SHARE).min(MAX_WIDTH).max(id_width) + title_column_width(&view.names, size.width)
 }
 
