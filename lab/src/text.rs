@@ -222,12 +222,6 @@ impl Count {
     }
 }
 
-/// Returns the default name of a simulated client: Ann for `c1`, Bob for `c2`, and so on. Later clients have none.
-#[must_use]
-pub fn client_name(client: ClientId) -> Option<&'static str> {
-    Names::NONE.client_name(client)
-}
-
 /// Formats a Raft term for a sentence: `term 2`.
 pub(crate) fn format_term(term: Term) -> String {
     format!("term {}", term.0)

@@ -40,8 +40,8 @@ const MALFORMED: &str = "it is malformed";
 
 /// One sentence for each failure.
 #[must_use]
-pub fn describe_all(failures: &[Failure]) -> String {
-    let sentence = |failure: &Failure| format!("{}: {}.", title(failure), failure.reason);
+pub fn describe_all(failures: &[Failure], names: &Names) -> String {
+    let sentence = |failure: &Failure| format!("{}: {}.", title(failure, names), failure.reason);
     failures.iter().map(sentence).collect::<Vec<_>>().join(" ")
 }
 

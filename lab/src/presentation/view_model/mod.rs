@@ -32,7 +32,6 @@ mod vote_tag;
 
 pub use super::present::peer_message_display;
 pub use crate::protocols::pbft::tally::status_tally as pbft_status_tally;
-pub use crate::text::client_name;
 pub(crate) use board::is_running;
 pub use board::{Block, Board, Cell, CommitChain, Heading, Row, Table, Tree, VoteProgress, board, board_name};
 pub use conflict::{Conflict, ConflictSide, first_conflict};

@@ -35,9 +35,7 @@ pub(super) fn page_with_ids(page: &Page, names: &Names) -> Page {
     let mut page = page.clone();
     let mut texts = vec![&mut page.text.text, &mut page.explanation.text];
     for claim in page.events.iter_mut().chain(&mut page.choices) {
-        texts.push(&mut claim.statement);
-        texts.extend(claim.expectation.iter_mut().map(|fact| &mut fact.value));
-        texts.extend(&mut claim.lines);
+        texts.extend(claim.texts_mut());
     }
     for text in texts {
         *text = with_ids(text, names);
