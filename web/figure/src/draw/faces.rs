@@ -13,7 +13,7 @@ use super::cluster::Details;
 use super::text_fit::label;
 use super::wording;
 use crate::scene::geometry::Point;
-use crate::scene::layout::{Layout, RIM_WIDTH};
+use crate::scene::layout::{Layout, NARROW, RIM_WIDTH};
 use crate::scene::names::ShortNames;
 use crate::scene::occupancy::{Occupancy, PlacementRequest};
 use crate::scene::ring;
@@ -22,6 +22,7 @@ use crate::shape::{Colour, Shape, font};
 
 /// The font size of a face relative to the node labels.
 const TEXT_SCALE: f64 = 0.92;
+const SMALL_TEXT_SCALE: f64 = 0.76;
 
 /// The height of the line above a value, in multiples of the font size.
 const LINE_HEIGHT: f64 = 1.4;
@@ -29,13 +30,21 @@ const LINE_HEIGHT: f64 = 1.4;
 /// The maximum width of a name, in the same unit.
 const MAX_NAME_WIDTH: f64 = 6.5;
 
+/// One way to draw a face.
+struct Form<'a> {
+    names: &'a ShortNames,
+    /// Whether the face has a small font, and may be anywhere in the picture.
+    is_small: bool,
+}
+
 /// Draws the faces of all nodes, and reserves their space in `occupancy`. A face that finds no space is left out.
 pub(super) fn draw(view: &View, layout: &Layout, details: Details, occupancy: &mut Occupancy) -> Vec<Shape> {
     let mut shapes = Vec::new();
     for id in view.nodes.keys().copied() {
         let Some(equivocation) = view.equivocation(id) else { continue };
         let Some(center) = layout.final_position(id) else { continue };
-        let names = ShortNames::new(view, MAX_NAME_WIDTH);
+        let names = fitting_names(view, &equivocation.faces, layout);
+        let ids = ShortNames::default();
         let second_side = ring::second_face_side(&equivocation, layout);
         let [first, second] = &equivocation.faces;
         let term_colour = details.colour(view, Some(equivocation.term));
@@ -48,7 +57,14 @@ pub(super) fn draw(view: &View, layout: &Layout, details: Details, occupancy: &m
                 region: layout.area,
                 may_face_inward: true,
             };
-            if let Some(shape) = draw_face(id, face, &names, colour, request, layout, occupancy) {
+            let mut forms = vec![Form { names: &names, is_small: false }];
+            // Names and zones leave less space than a ring.
+            if !view.names.nodes.is_empty() || !layout.zones.is_empty() {
+                forms.extend([false, true].map(|is_small| Form { names: &ids, is_small }));
+            }
+            let shape =
+                forms.into_iter().find_map(|form| draw_face(id, face, form, colour, request, layout, occupancy));
+            if let Some(shape) = shape {
                 shapes.push(shape.test(format!("face-{id}")).key(format!("face {id} {}", face.label)));
             }
         }
@@ -56,17 +72,25 @@ pub(super) fn draw(view: &View, layout: &Layout, details: Details, occupancy: &m
     shapes
 }
 
+/// The names of the nodes, or else their IDs if a face would be too wide. A node shows its ID in its circle.
+fn fitting_names(view: &View, faces: &[Face], layout: &Layout) -> ShortNames {
+    let max_chars = if layout.space.size.width < NARROW { 10 } else { 22 };
+    let names = ShortNames::new(view, MAX_NAME_WIDTH);
+    let fits = |face: &Face| names.list(&face.recipients).chars().count() <= max_chars;
+    if faces.iter().all(fits) { names } else { ShortNames::default() }
+}
+
 /// Draws a value below the names of its recipients. If it finds no space next to `liar`, it names that node too.
 fn draw_face(
     liar: NodeId,
     face: &Face,
-    names: &ShortNames,
+    Form { names, is_small }: Form<'_>,
     colour: Colour,
     request: PlacementRequest,
     layout: &Layout,
     occupancy: &mut Occupancy,
 ) -> Option<Shape> {
-    let font_size = layout.space.font_size * TEXT_SCALE;
+    let font_size = layout.space.font_size * if is_small { SMALL_TEXT_SCALE } else { TEXT_SCALE };
     let style = CellStyle { term_word: None, font_size };
     let value = ShownValue { label: face.label.clone(), ..ShownValue::default() };
     let cell_width = style.width(&value) + font_size;
@@ -76,6 +100,9 @@ fn draw_face(
 
     let find_space = |text: &str| {
         let size = (cell_width.max(text_font.width(text)), cell_height + font_size * LINE_HEIGHT);
+        if is_small {
+            return occupancy.find_nearest_space(request.center, size, request.region);
+        }
         let beside = occupancy.find_space_beside(request, size);
         beside.or_else(|| occupancy.find_space_near(request.center, size, request.region))
     };

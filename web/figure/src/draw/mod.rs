@@ -50,6 +50,7 @@ mod violation;
 pub mod wording;
 mod zones;
 
+use quorumscope_core::record::Names;
 use quorumscope_core::types::{NodeId, Time};
 use quorumscope_lab::presentation::chart::Chart;
 use quorumscope_lab::presentation::lanes::Lanes;
@@ -65,7 +66,7 @@ pub use theme::{Theme, stylesheet};
 use crate::Error;
 use crate::scene::geometry::{FixedDecimal, Point};
 use crate::scene::lanes::LanesLayout;
-use crate::scene::layout::{Layout, Size};
+use crate::scene::layout::{Layout, Participants, Size};
 use crate::scene::motion::{Loss, Micros, Pace};
 use crate::shape::colour::{BACKGROUND, LINE};
 use crate::shape::{Layer, Shape, fill, stroke};
@@ -214,7 +215,9 @@ impl FrameData<'_> {
     pub fn svg(&self, options: &FrameOptions) -> String {
         let body = svg::layered_markup(&self.sprites(options));
         let mut label = format!("{} at {}", self.view.name, self.clock_text());
-        let layout = ring::layout(self.view, options.size(), self.ring_inputs.details);
+        // The description needs no positions, so spare the search for space for the names.
+        let participants = Participants { names: Names::default(), ..self.ring_inputs.details.participants(self.view) };
+        let layout = Layout::new(options.size().into(), &participants);
         for node in crate::scene::ring::nodes(self.view, &layout) {
             label += ". ";
             label += &node.label();

@@ -355,22 +355,33 @@ fn slow_disk_finds_space_at_any_node_on_a_phone() {
     }
 }
 
-// TEMPORARY
 #[test]
-#[ignore]
-fn sheet() {
-    for line in std::fs::read_to_string("/tmp/zs/jobs").unwrap().lines() {
-        let f: Vec<&str> = line.split(' ').collect();
-        let source = std::fs::read_to_string(format!("/tmp/zs/{}.toml", f[1])).unwrap_or(f[1].into());
-        let at = Time(f[2].parse::<u64>().unwrap() * 1000);
-        let mut figure = prepared_figure(&source, at);
-        let options = FrameOptions {
-            width: f[3].parse().unwrap(),
-            height: f[4].parse().ok(),
-            theme: crate::Theme::named(f[5]).unwrap(),
-            panels: f[6].split(',').map(|p| crate::Panel::named(p).unwrap()).collect(),
-            ..FrameOptions::default()
-        };
-        std::fs::write(format!("/tmp/zs/{}.svg", f[0]), figure.frame(at, &options)).unwrap();
+fn both_faces_of_a_named_liar_find_space_on_a_phone() {
+    let at = Time(555_000);
+    let mut timeline = run_timeline("pbft-two-faced-primary/1", 560);
+    let mut view = timeline.view_at(timeline.position_at(at)).clone();
+    for pattern in NAME_PATTERNS {
+        give_names(&mut view, [pattern, "app-#", "region-#"], &[0, 0, 1, 1], 2);
+        let layout = ring::layout(&view, PHONE, Details::default());
+        assert_eq!(cluster_faults(&view, &layout), [""; 0]);
+        assert_eq!(find_by_test_id(&draw_cluster(&view, layout), "face-n1").len(), 2, "{pattern}");
+    }
+}
+
+/// The page scrolls until each node has space for its name and for the end of its log.
+#[test]
+fn named_nodes_keep_their_logs_on_the_page() {
+    let mut timeline = run_timeline("nodes = 7\n[[client]]\noperations = 3", 600);
+    let mut view = timeline.view_at(u64::MAX).clone();
+    let details = Details { entries: true, ..Details::default() };
+    for (pattern, size) in NAME_PATTERNS.into_iter().flat_map(|pattern| SIZES.map(|size| (pattern, size))) {
+        give_names(&mut view, [pattern; 3], &[0, 1, 2, 0, 1, 2, 0], 3);
+        let layout = Layout::scrollable(size.into(), &details.participants(&view));
+        let size = layout.space.size;
+        let shapes = ClusterPicture::new(&view, layout, details, false).nodes(&Highlights::default());
+        assert_eq!(legibility_faults(&shapes, size, &[]), [""; 0], "{pattern} in {size:?}");
+        for node in view.nodes.keys() {
+            assert!(shown_text(&shapes, &format!("node-{node}")).contains("t1"), "{pattern} in {size:?}: {node}");
+        }
     }
 }

@@ -319,12 +319,10 @@ pub(super) fn snapshot_lines(last_index: LogIndex, contents: Option<&SnapshotCon
 pub(super) fn told(recipients: &[NodeId], names: &ShortNames) -> String {
     /// More names would not fit beside a node.
     const MAX_NAMES: usize = 4;
-    const MAX_CHARS: usize = 20;
-    let list = names.list(recipients);
-    if recipients.len() > MAX_NAMES || (recipients.len() > 1 && list.chars().count() > MAX_CHARS) {
+    if recipients.len() > MAX_NAMES {
         return format!("told {} nodes", recipients.len());
     }
-    format!("told {list}")
+    format!("told {}", names.list(recipients))
 }
 
 /// The accessible name of the region around these `nodes` of the zone at `index`.
