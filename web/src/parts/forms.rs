@@ -7,7 +7,7 @@ use quorumscope_core::internal::small_sort;
 use quorumscope_core::machine::any::{AnyCommand, MachineKind};
 use quorumscope_core::machine::kv::Operation;
 use quorumscope_core::protocol::ReadConsistency;
-use quorumscope_core::record::{Command, EarlyAckOutcome, Endpoint, OperationResult, Verdict};
+use quorumscope_core::record::{Command, EarlyAckOutcome, Endpoint, Names, OperationResult, Verdict};
 use quorumscope_core::types::{ClientId, NodeId, TimeDelta};
 use quorumscope_lab::check::property::EDGE_STATE;
 use quorumscope_lab::presentation::view_model::{self, Glyph};
@@ -55,7 +55,7 @@ pub fn clients(props: &ClientsProps) -> Html {
                 <li class="waits" data-testid="operation"><i aria-label={words::PENDING}>{ "…" }</i><b>{ text }</b><span>{ words::PENDING }</span></li>
             }) }{ for operations.into_iter().map(|(id, operation)| operation_row(id, operation, props)) }</ul>
             if props.capabilities.propose {
-                <RequestForms key={props.machine.name()} to={props.to} {protocol} machine={props.machine} supports_reads={props.capabilities.reads} on_action={props.on_action.clone()} />
+                <RequestForms key={props.machine.name()} to={props.to} names={props.view.names.clone()} {protocol} machine={props.machine} supports_reads={props.capabilities.reads} on_action={props.on_action.clone()} />
             }
             if !sessions.is_empty() {
                 <details><summary data-testid="sessions">{ words::SESSIONS }</summary>
@@ -187,6 +187,7 @@ fn parse_fields(machine: MachineKind, kind: RequestKind) -> Result<AnyCommand, S
 #[derive(Properties, PartialEq)]
 struct RequestProps {
     to: Option<NodeId>,
+    names: Names,
     protocol: ProtocolName,
     machine: MachineKind,
     supports_reads: bool,
@@ -242,7 +243,7 @@ fn RequestForms(props: &RequestProps) -> Html {
 
     let routing = to.map_or_else(
         || protocol.presentation().request_routing.to_owned(),
-        |node| act::target_node_hint(node, &props.view.names),
+        |node| act::target_node_hint(node, &props.names),
     );
     let hint = html! { <p class="quiet">{ command_error.unwrap_or(routing) }</p> };
     if machine == MachineKind::Kv {

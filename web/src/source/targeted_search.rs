@@ -6,7 +6,7 @@
 
 use quorumscope_core::machine::any::MachineKind;
 use quorumscope_core::rules::{Rule, RuleKind};
-use quorumscope_core::types::{NodeId, Time};
+use quorumscope_core::types::Time;
 use quorumscope_lab::check::property;
 use quorumscope_lab::explore::{Shrinker, UNPLAYABLE, explore, targeted_search, violation_of};
 use quorumscope_lab::scenario::profile::{FaultPlan, generate_targeted};

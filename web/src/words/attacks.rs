@@ -3,7 +3,6 @@
 use quorumscope_core::record::{Endpoint, Names};
 use quorumscope_core::types::NodeId;
 use quorumscope_lab::adversary::Attack;
-use quorumscope_lab::presentation::view_model;
 
 use super::join_names;
 use crate::model::attacks::AttackDraft;
