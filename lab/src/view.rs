@@ -9,8 +9,10 @@ use std::sync::Arc;
 
 use quorumscope_core::entry::Entry;
 use quorumscope_core::protocol::Outcome;
+use quorumscope_core::protocols::hybrid;
 use quorumscope_core::record::{
-    AnyHard, AnyMessage, ClientOperation, EarlyAckOutcome, Endpoint, NodeStatus, OperationResult, Roster, Verdict,
+    AnyHard, AnyMessage, ClientOperation, DiskSpeed, EarlyAckOutcome, Endpoint, Names, NodeStatus, OperationResult,
+    Role, Roster, Verdict,
 };
 use quorumscope_core::replica::epoch::EpochProof;
 use quorumscope_core::replica::evidence::{Conviction, Offence};
@@ -35,6 +37,8 @@ pub struct View {
     pub protocol: String,
     /// The name of the scenario or cluster.
     pub name: String,
+    /// The display names of the nodes and clients, and the zones.
+    pub names: Names,
     /// The initial voters, or the current ones if the protocol uses epochs. Empty if the records do not list them.
     pub voters: Vec<NodeId>,
     /// The newest epoch that an honest node has started, if the protocol has epochs.
@@ -85,7 +89,7 @@ pub struct Failure {
 /// The browser tabs of a live cluster. It is empty for all other runs.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct TabsView {
-    /// The nodes and clients that run in tabs, and their names.
+    /// The nodes and clients that run in tabs. [`View::names`] has their names.
     pub roster: Roster,
     /// The tabs' clients. Unlike `View::clients` they are not drawn, because a class has too many.
     pub clients: LiteMap<ClientId, ClientView>,
@@ -160,12 +164,16 @@ pub struct NodeView {
     pub incarnation: Incarnation,
     /// Whether the disk is blank: never formatted, or the replacement for a lost one.
     pub new_disk: bool,
+    /// The disk's current speed.
+    pub disk: DiskSpeed,
     /// The node's clock relative to global time.
     pub clock: ClockView,
     /// Role, term, commit index, timer, votes and replication progress. Empty while the node is down.
     pub status: NodeStatus,
     /// The highest index on disk that the node knew to be committed at its last crash.
     pub commit_at_crash: LogIndex,
+    /// The node's role at its last crash.
+    pub role_at_crash: Role,
     /// The last compacted entry. `log` starts right after it.
     pub base: LogBase,
     /// The in-memory log, or the durable log while the node is down.
@@ -236,11 +244,50 @@ impl NodeView {
         }
     }
 
+    /// The node's role, or the one that it had when it crashed.
+    #[must_use]
+    pub fn last_role(&self) -> Role {
+        if self.liveness == Liveness::Crashed { self.role_at_crash } else { self.status.role }
+    }
+
+    /// A running node's term, or the one on the disk of a node that is down.
+    #[must_use]
+    pub fn current_term(&self) -> Option<Term> {
+        if matches!(self.liveness, Liveness::Up | Liveness::Paused) {
+            return Some(self.status.term);
+        }
+        Some(match self.durable_hard.as_ref()? {
+            AnyHard::Raft(hard) => hard.current_term,
+            AnyHard::Pbft(hard) => hard.view.in_instance(hard.epoch.number),
+            AnyHard::Paxos(hard) => hard.promised.round,
+            // A replica resumes in the view after its highest certificate.
+            AnyHard::HotStuff(hard) => {
+                let certified_view = hard.high.as_ref().map(|certificate| certificate.view);
+                let abandoned_view = hard.entered_by.as_ref().map(|certificate| certificate.view);
+                certified_view.max(abandoned_view).unwrap_or_default().next().in_instance(hard.epoch.number)
+            }
+            AnyHard::Hybrid(hard) => hybrid_term(hard),
+        })
+    }
+
     /// Returns the index of the last log entry.
     #[must_use]
     pub fn last_index(&self) -> LogIndex {
         LogIndex(self.base.index.0 + self.log.len() as u64)
     }
+}
+
+/// The stored term of the latest of an era's three instances: the two-round protocol, the opening and PBFT.
+fn hybrid_term(hard: &hybrid::HardState) -> Term {
+    let (phase, term) = if hard.begun {
+        (2, hard.bft.as_ref().map(|bft| bft.view))
+    } else if hard.opening.is_some() || hard.opened.is_some() {
+        (1, hard.opening.as_ref().map(|opening| opening.view))
+    } else {
+        (0, hard.rounds.as_ref().map(|rounds| rounds.term))
+    };
+    let instance = hard.era.saturating_mul(3).saturating_add(phase);
+    term.unwrap_or_default().in_instance(instance)
 }
 
 /// Returns the last entry on disk that is in the committed part of the log in memory, whose terms `term_in_memory`

@@ -152,6 +152,12 @@ impl Lesson {
 }
 
 impl Claim {
+    /// The statement, the values of the expectation and the lines: all texts that may mention a node.
+    pub fn texts_mut(&mut self) -> impl Iterator<Item = &mut String> {
+        let values = self.expectation.iter_mut().map(|fact| &mut fact.value);
+        core::iter::once(&mut self.statement).chain(values).chain(&mut self.lines)
+    }
+
     /// Returns whether the expectation has any key other than `at`.
     #[must_use]
     pub fn has_facts(&self) -> bool {

@@ -6,7 +6,6 @@
 use quorumscope_core::record::Verdict;
 use quorumscope_core::types::{ClientId, Time};
 use quorumscope_lab::presentation::state::replay_node_state;
-use quorumscope_lab::presentation::view_model::client_name;
 use quorumscope_lab::scenario::{ProtocolName, ScenarioError, unknown};
 use quorumscope_lab::view::{OperationView, View};
 use strum::{EnumString, VariantNames};
@@ -147,15 +146,11 @@ impl FinishedRun<'_> {
         }
     }
 
-    fn client_name(&self, client: ClientId) -> String {
-        client_name(client).map_or_else(|| client.to_string(), String::from)
-    }
-
     fn responses(&self) -> String {
         let mut sentences = Vec::new();
         for (id, client) in &self.view.clients {
             let Some(request) = client.operations.last().filter(|last| last.invoked_at >= self.start) else { continue };
-            let name = self.client_name(*id);
+            let name = self.view.names.client(*id);
             let wait = millis(self.wait_micros(request));
             sentences.push(match &request.completion {
                 None => format!("{name} is still waiting."),
@@ -196,7 +191,7 @@ impl FinishedRun<'_> {
             Some((_, Verdict::Ok | Verdict::Early, _)) => "",
         };
         let wait = millis(self.wait_micros(request));
-        format!("The longest wait is {wait}, for {}{ending}.", self.client_name(client))
+        format!("The longest wait is {wait}, for {}{ending}.", self.view.names.client(client))
     }
 
     /// An outage begins when a request is pending, and ends when any request succeeds.
@@ -228,8 +223,8 @@ impl FinishedRun<'_> {
             for (key, value) in rows {
                 let pair = format!("{key} = {value}");
                 match holders.iter_mut().find(|(known, _)| *known == pair) {
-                    Some((_, nodes)) => nodes.push(id.to_string()),
-                    None => holders.push((pair, vec![id.to_string()])),
+                    Some((_, nodes)) => nodes.push(self.view.names.node(*id)),
+                    None => holders.push((pair, vec![self.view.names.node(*id)])),
                 }
             }
         }

@@ -2,7 +2,6 @@
 //!
 //! It appears below the narrator's headline while the cluster has nothing to do, and says nothing about the past.
 
-use quorumscope_core::record::Endpoint;
 use quorumscope_core::types::NodeId;
 use quorumscope_figure::glossary::literal;
 use quorumscope_lab::presentation::members::MemberStatus;
@@ -66,7 +65,7 @@ fn stopped_member_hint(view: &View, capabilities: Capabilities, device: Device) 
 }
 
 fn name(view: &View, node: NodeId) -> String {
-    literal(&view.tabs.display_name(Endpoint::Node(node)))
+    literal(&view.names.node(node))
 }
 
 #[cfg(test)]
@@ -132,6 +131,7 @@ mod tests {
     fn hint_calls_a_tab_by_its_name() {
         let mut view = cluster("raft", 3, &[1, 2, 3]);
         view.tabs.roster.tabs.push((NodeId(2), "Ada".into()));
+        view.names.nodes.clone_from(&view.tabs.roster.tabs);
         assert_eq!(hint(&view), words::close_leaders_tab("Ada"));
     }
 }

@@ -7,7 +7,7 @@ use quorumscope_core::internal::small_sort;
 use quorumscope_core::machine::any::{AnyCommand, MachineKind};
 use quorumscope_core::machine::kv::Operation;
 use quorumscope_core::protocol::ReadConsistency;
-use quorumscope_core::record::{Command, EarlyAckOutcome, Endpoint, OperationResult, Verdict};
+use quorumscope_core::record::{Command, EarlyAckOutcome, Endpoint, Names, OperationResult, Verdict};
 use quorumscope_core::types::{ClientId, NodeId, TimeDelta};
 use quorumscope_lab::check::property::EDGE_STATE;
 use quorumscope_lab::presentation::view_model::{self, Glyph};
@@ -55,7 +55,7 @@ pub fn clients(props: &ClientsProps) -> Html {
                 <li class="waits" data-testid="operation"><i aria-label={words::PENDING}>{ "…" }</i><b>{ text }</b><span>{ words::PENDING }</span></li>
             }) }{ for operations.into_iter().map(|(id, operation)| operation_row(id, operation, props)) }</ul>
             if props.capabilities.propose {
-                <RequestForms key={props.machine.name()} to={props.to} {protocol} machine={props.machine} supports_reads={props.capabilities.reads} on_action={props.on_action.clone()} />
+                <RequestForms key={props.machine.name()} to={props.to} names={props.view.names.clone()} {protocol} machine={props.machine} supports_reads={props.capabilities.reads} on_action={props.on_action.clone()} />
             }
             if !sessions.is_empty() {
                 <details><summary data-testid="sessions">{ words::SESSIONS }</summary>
@@ -94,7 +94,7 @@ fn operation_row(client: ClientId, operation: &OperationView, props: &ClientsPro
         glyph = Some(Glyph::Minus);
     }
     let (class, symbol) = outcome_style(glyph);
-    let sender = props.view.tabs.name(Endpoint::Client(client)).map(|name| format!("{name}: "));
+    let sender = props.view.names.given(Endpoint::Client(client)).map(|name| format!("{name}: "));
     let outcome = match &operation.completion {
         Some((completed_at, _, result)) => {
             // The outcome of a command with an early response is known only after that response, so show no duration.
@@ -104,8 +104,13 @@ fn operation_row(client: ClientId, operation: &OperationView, props: &ClientsPro
             words::outcome_with_latency(&text, duration) + &words::attempts_suffix(operation.attempts)
         }
         None => match operation.replies.iter().max_by_key(|reply| reply.equal) {
-            None => format!("{} · {}{}", words::PENDING, operation.to, words::attempts_suffix(operation.attempts)),
-            Some(reply) => words::unconfirmed_status(verdict, reply.by, reply.equal, reply.needed),
+            None => format!(
+                "{} · {}{}",
+                words::PENDING,
+                props.view.names.node(operation.to),
+                words::attempts_suffix(operation.attempts)
+            ),
+            Some(reply) => words::unconfirmed_status(verdict, reply.by, reply.equal, reply.needed, &props.view.names),
         },
     };
     html! {
@@ -182,6 +187,7 @@ fn parse_fields(machine: MachineKind, kind: RequestKind) -> Result<AnyCommand, S
 #[derive(Properties, PartialEq)]
 struct RequestProps {
     to: Option<NodeId>,
+    names: Names,
     protocol: ProtocolName,
     machine: MachineKind,
     supports_reads: bool,
@@ -235,7 +241,10 @@ fn RequestForms(props: &RequestProps) -> Html {
         .map(|(consistency, test_id, label)| button(RequestKind::Read(consistency), test_id, label, read_disabled))
         .collect();
 
-    let routing = to.map_or_else(|| protocol.presentation().request_routing.to_owned(), act::target_node_hint);
+    let routing = to.map_or_else(
+        || protocol.presentation().request_routing.to_owned(),
+        |node| act::target_node_hint(node, &props.names),
+    );
     let hint = html! { <p class="quiet">{ command_error.unwrap_or(routing) }</p> };
     if machine == MachineKind::Kv {
         return html! {

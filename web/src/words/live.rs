@@ -1,9 +1,8 @@
 //! Text for a live cluster: connecting, what to try, browser tabs, and warnings about stale or missing records.
 
-use quorumscope_core::record::Endpoint;
+use quorumscope_core::record::{Endpoint, Names};
 use quorumscope_core::types::Time;
 use quorumscope_lab::protocols::ProtocolName;
-use quorumscope_lab::view::TabsView;
 
 use super::inspector::format_time;
 use crate::model::live::{PeriodKind, SlowMotionPeriod};
@@ -78,15 +77,15 @@ pub const START_WRITES: &str = "Start writes";
 
 /// States the real duration of a period that is shown in slow motion.
 #[must_use]
-pub fn real_duration(period: &SlowMotionPeriod, protocol: ProtocolName) -> String {
+pub fn real_duration(period: &SlowMotionPeriod, protocol: ProtocolName, names: &Names) -> String {
     /// A longer operation does not fit on a phone.
     const MAX_CHARS: usize = 24;
     let subject = match &period.kind {
         PeriodKind::LeaderChange(Some(leader)) if !matches!(protocol, ProtocolName::Pbft | ProtocolName::HotStuff) => {
-            format!("The election of {leader}")
+            format!("The election of {leader}", leader = names.node(*leader))
         }
         PeriodKind::LeaderChange(_) => "The view change".into(),
-        PeriodKind::Snapshot(node) => format!("The snapshot transfer to {node}"),
+        PeriodKind::Snapshot(node) => format!("The snapshot transfer to {node}", node = names.node(*node)),
         PeriodKind::Request(Some(operation)) if operation.to_string().chars().count() <= MAX_CHARS => {
             format!("“{operation}”")
         }
@@ -136,12 +135,12 @@ pub const REJECTION_COLUMNS: [&str; 3] = ["Rejected", "by", "because"];
 
 /// Lists the nodes and clients that have rejected something.
 #[must_use]
-pub fn endpoint_list(endpoints: &[Endpoint], tabs: &TabsView) -> String {
+pub fn endpoint_list(endpoints: &[Endpoint], names: &Names) -> String {
     /// The honest replicas of a class of seven all fit.
     const MAX_LISTED: usize = 6;
     let name = |endpoint: &Endpoint| match endpoint {
-        Endpoint::Node(_) => tabs.display_name(*endpoint),
-        Endpoint::Client(_) => format!("client {}", tabs.display_name(*endpoint)),
+        Endpoint::Node(_) => names.endpoint(*endpoint),
+        Endpoint::Client(_) => format!("client {}", names.endpoint(*endpoint)),
     };
     let listed = endpoints.iter().take(MAX_LISTED).map(name).collect::<Vec<_>>().join(", ");
     if endpoints.len() > MAX_LISTED { format!("{listed} and {} more", endpoints.len() - MAX_LISTED) } else { listed }

@@ -13,7 +13,8 @@ use super::cluster::Details;
 use super::text_fit::label;
 use super::wording;
 use crate::scene::geometry::Point;
-use crate::scene::layout::{Layout, RIM_WIDTH};
+use crate::scene::layout::{Layout, NARROW, RIM_WIDTH};
+use crate::scene::names::ShortNames;
 use crate::scene::occupancy::{Occupancy, PlacementRequest};
 use crate::scene::ring;
 use crate::shape::colour::BAD;
@@ -21,9 +22,20 @@ use crate::shape::{Colour, Shape, font};
 
 /// The font size of a face relative to the node labels.
 const TEXT_SCALE: f64 = 0.92;
+const SMALL_TEXT_SCALE: f64 = 0.76;
 
 /// The height of the line above a value, in multiples of the font size.
 const LINE_HEIGHT: f64 = 1.4;
+
+/// The maximum width of a name, in the same unit.
+const MAX_NAME_WIDTH: f64 = 6.5;
+
+/// One way to draw a face.
+struct Form<'a> {
+    names: &'a ShortNames,
+    /// Whether the face has a small font, and may be anywhere in the picture.
+    is_small: bool,
+}
 
 /// Draws the faces of all nodes, and reserves their space in `occupancy`. A face that finds no space is left out.
 pub(super) fn draw(view: &View, layout: &Layout, details: Details, occupancy: &mut Occupancy) -> Vec<Shape> {
@@ -31,6 +43,8 @@ pub(super) fn draw(view: &View, layout: &Layout, details: Details, occupancy: &m
     for id in view.nodes.keys().copied() {
         let Some(equivocation) = view.equivocation(id) else { continue };
         let Some(center) = layout.final_position(id) else { continue };
+        let names = fitting_names(view, &equivocation.faces, layout);
+        let ids = ShortNames::default();
         let second_side = ring::second_face_side(&equivocation, layout);
         let [first, second] = &equivocation.faces;
         let term_colour = details.colour(view, Some(equivocation.term));
@@ -43,7 +57,14 @@ pub(super) fn draw(view: &View, layout: &Layout, details: Details, occupancy: &m
                 region: layout.area,
                 may_face_inward: true,
             };
-            if let Some(shape) = draw_face(id, face, colour, request, layout, occupancy) {
+            let mut forms = vec![Form { names: &names, is_small: false }];
+            // Names and zones leave less space than a ring.
+            if !view.names.nodes.is_empty() || !layout.zones.is_empty() {
+                forms.extend([false, true].map(|is_small| Form { names: &ids, is_small }));
+            }
+            let shape =
+                forms.into_iter().find_map(|form| draw_face(id, face, form, colour, request, layout, occupancy));
+            if let Some(shape) = shape {
                 shapes.push(shape.test(format!("face-{id}")).key(format!("face {id} {}", face.label)));
             }
         }
@@ -51,32 +72,44 @@ pub(super) fn draw(view: &View, layout: &Layout, details: Details, occupancy: &m
     shapes
 }
 
+/// The names of the nodes, or else their IDs if a face would be too wide. A node shows its ID in its circle.
+fn fitting_names(view: &View, faces: &[Face], layout: &Layout) -> ShortNames {
+    let max_chars = if layout.space.size.width < NARROW { 10 } else { 22 };
+    let names = ShortNames::new(view, MAX_NAME_WIDTH);
+    let fits = |face: &Face| names.list(&face.recipients).chars().count() <= max_chars;
+    if faces.iter().all(fits) { names } else { ShortNames::default() }
+}
+
 /// Draws a value below the names of its recipients. If it finds no space next to `liar`, it names that node too.
 fn draw_face(
     liar: NodeId,
     face: &Face,
+    Form { names, is_small }: Form<'_>,
     colour: Colour,
     request: PlacementRequest,
     layout: &Layout,
     occupancy: &mut Occupancy,
 ) -> Option<Shape> {
-    let font_size = layout.space.font_size * TEXT_SCALE;
+    let font_size = layout.space.font_size * if is_small { SMALL_TEXT_SCALE } else { TEXT_SCALE };
     let style = CellStyle { term_word: None, font_size };
     let value = ShownValue { label: face.label.clone(), ..ShownValue::default() };
     let cell_width = style.width(&value) + font_size;
     let cell_height = font_size * CELL_HEIGHT;
-    let mut text = wording::told(&face.recipients);
+    let mut text = wording::told(&face.recipients, names);
     let text_font = font(colour, font_size).bold().halo();
 
     let find_space = |text: &str| {
         let size = (cell_width.max(text_font.width(text)), cell_height + font_size * LINE_HEIGHT);
+        if is_small {
+            return occupancy.find_nearest_space(request.center, size, request.region);
+        }
         let beside = occupancy.find_space_beside(request, size);
         beside.or_else(|| occupancy.find_space_near(request.center, size, request.region))
     };
     let mut bounds = find_space(&text)?;
     let own_distance = bounds.distance(request.center);
     if layout.nodes().any(|(other, position)| other != liar && bounds.distance(position) < own_distance) {
-        text = format!("{liar} {text}");
+        text = format!("{} {text}", names.get(liar));
         bounds = find_space(&text)?;
     }
     occupancy.boxes.push(bounds);

@@ -7,13 +7,13 @@
 //! Each node, term, index and time that the text attributes to the run must occur in an event or in the answer. Other
 //! numbers may be facts from outside the run. A built-in lesson has no such facts, so all its numbers must occur.
 
-use quorumscope_core::record::{Body, Record};
+use quorumscope_core::record::{Body, Names, Record};
 use quorumscope_core::types::{Time, TimeDelta};
 use quorumscope_lab::presentation::{explanation, narrate};
 use quorumscope_lab::scenario::{Expect, ExpectationResult, ProtocolName, Run, Scenario, When, parse_duration};
 
+use super::names::{display_word, page_with_ids, with_ids};
 use super::{Error, Lesson, Page, Slide, read_time};
-use crate::glossary::plain;
 use crate::{MAX_RECORDS, rich_text};
 
 /// How long the check plays on after a page stops. It covers retries and several elections or view changes at the
@@ -81,8 +81,13 @@ impl Lesson {
             return failed_check(error.to_string());
         }
         let (answer, end) = outcome(&run);
-        let mut check =
-            PageCheck { answer, end, lines: narration_lines(&records, slide.scenario.protocol), problems: Vec::new() };
+        let names = slide.scenario.names();
+        let mut check = PageCheck {
+            answer,
+            end,
+            lines: narration_lines(&records, slide.scenario.protocol, &names),
+            problems: Vec::new(),
+        };
 
         let mut report = |offset: usize, message: String| check.problems.push(self.file.error(offset, message));
 
@@ -98,15 +103,16 @@ impl Lesson {
                 report(page.choices[answer].offset, "this choice is already true before the page begins".into());
             }
             Some(answer) => {
+                let with_ids = page_with_ids(page, &names);
                 let unverified = match self.number {
-                    Some(_) => page.unverified_words(answer),
-                    None => page.unverified_claims(answer, &|time| slide.has_moment(page, answer, time)),
+                    Some(_) => with_ids.unverified_words(answer),
+                    None => with_ids.unverified_claims(answer, &|time| slide.has_moment(page, answer, time)),
                 };
                 for word in unverified {
                     let message = format!(
                         "no event of this page names \"{}\"; add one that does, or put a fact from outside the run in \
                          backticks",
-                        word.text
+                        display_word(&word.text, &names)
                     );
                     report(word.offset, message);
                 }
@@ -134,8 +140,9 @@ impl Lesson {
             let previous_time = timed_events().map(|(_, time)| time).filter(|time| *time < event_time).max();
             let is_since_previous = |time: Time| previous_time < Some(time) && time <= event_time;
             for expected in &event.lines {
-                let is_logged =
-                    check.lines.iter().any(|(time, line)| is_since_previous(*time) && line.contains(expected));
+                let is_logged = check.lines.iter().any(|(time, line)| {
+                    is_since_previous(*time) && with_ids(line, &names).contains(&with_ids(expected, &names))
+                });
                 if !is_logged {
                     report(event.offset, format!("no line since the previous event contains \"{expected}\""));
                 }
@@ -191,15 +198,15 @@ impl Slide {
 }
 
 /// The sentences that `quorumscope trace show --reasons` prints.
-fn narration_lines(records: &[Record], protocol: ProtocolName) -> Vec<(Time, String)> {
+fn narration_lines(records: &[Record], protocol: ProtocolName, names: &Names) -> Vec<(Time, String)> {
     // The simulator numbers its records in order.
     let lookup = |id| records.get(records.binary_search_by_key(&id, |record| record.id).ok()?);
     let is_printed = |record: &&Record| {
-        matches!(record.body, Body::Event(_)) || narrate::event_line(record, protocol, lookup).is_some()
+        matches!(record.body, Body::Event(_)) || narrate::event_line(record, protocol, lookup, names).is_some()
     };
     records
         .iter()
         .filter(is_printed)
-        .map(|record| (record.at, plain(&explanation::explain(record, protocol, lookup).sentence)))
+        .map(|record| (record.at, explanation::explain(record, protocol, lookup, names).sentence))
         .collect()
 }

@@ -80,6 +80,7 @@ impl Figure {
         let node_object = |shape: &ring::NodeShape| {
             js_object(&[
                 ("id", shape.id.to_string().into()),
+                ("name", view.names.node(shape.id).into()),
                 ("x", shape.position.x.into()),
                 ("y", shape.position.y.into()),
                 ("r", layout.radius.into()),

@@ -1,6 +1,7 @@
 //! Draws one column of one log: an entry with its markers and click target, or a folded range.
 
 use quorumscope_core::entry::EntryKind;
+use quorumscope_core::record::Names;
 use quorumscope_lab::presentation::view_model;
 
 use super::sheet::Sheet;
@@ -23,10 +24,11 @@ pub(super) fn stage(cell: &Cell) -> EntryStage {
 /// Draws the cell at `row_index` and `column`, with the leader's nextIndex and matchIndex markers.
 pub(super) fn draw(
     cell: &Cell,
-    row: &Row,
+    (row, node_name): (&Row, &str),
     sheet: &Sheet,
     (row_index, column): (usize, usize),
     selection: Option<Selection>,
+    names: &Names,
 ) -> Shape {
     let corner = sheet.corner(row_index, column);
     let size = sheet.cell_size(1);
@@ -59,7 +61,7 @@ pub(super) fn draw(
         shapes.push(Shape::path(format!("M{below}h{}", FixedDecimal(width - 8.0, 1)), stroke(SOFT, 1.8)));
     }
 
-    let display = view_model::entry_display(entry.borrowed());
+    let display = view_model::entry_display(entry.borrowed(), names);
     let target = Selection::Entry(row.node, index);
     let [background, texts] = sheet.style().entry_parts(value, stage(cell), (corner, size));
     let is_conflict = sheet.table.divergence.conflict == Some(index) && cell.committed;
@@ -72,7 +74,7 @@ pub(super) fn draw(
     } else {
         ""
     };
-    let name = format!("{}, index {}, {term}: {}, {state}{remark}", row.node, index.0, display.label);
+    let name = format!("{node_name}, index {}, {term}: {}, {state}{remark}", index.0, display.label);
 
     let corner_radius = 4.0 * sheet.outline_scale();
     let background = background.class("back").button(target, name, selection == Some(target));
