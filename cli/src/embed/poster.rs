@@ -190,12 +190,13 @@ fn rich_text(text: &str) -> String {
 impl Poster {
     fn markup(&self) -> String {
         let Self { class, data, height, title, pictures, caption, footer } = self;
-        // The strut gives the element its height until the script has loaded.
+        // The strut gives the element its height until the script has loaded. The pictures come last, because a browser
+        // paints a page while it arrives, and a later row would move them.
         format!(
             "<span class=\"qs-poster {class}\"{data}>\
              <svg class=\"qs-strut\" width=\"1\" height=\"{}\" aria-hidden=\"true\"></svg>\
-             <span class=\"qs-rows\"><span class=\"qs-title\">{}</span>{pictures}\
-             <span class=\"qs-caption\">{caption}</span><span class=\"qs-footer\">{footer}</span></span></span>",
+             <span class=\"qs-rows\"><span class=\"qs-title\">{}</span><span class=\"qs-footer\">{footer}</span>\
+             <span class=\"qs-caption\">{caption}</span>{pictures}</span></span>",
             height - BORDERS,
             escape(title),
         )

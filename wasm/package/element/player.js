@@ -60,7 +60,7 @@ export class Player {
   #opening = false;
   /**
    * The caption that replaces the narration. `remaining` is in real milliseconds.
-   * @type {{ spans: Span[], remaining: number } | undefined}
+   * @type {{ spans: Span[], remaining: number, isError?: boolean } | undefined}
    */
   #caption;
   #visible = false;
@@ -294,11 +294,17 @@ export class Player {
   }
 
   /**
-   * Shows `parts` in place of the narration.
-   * @param {Span[]} parts
+   * Shows why a reader's action has failed, in place of the narration or the outcome.
+   * @param {Error} error
    */
-  showMessage(parts) {
-    this.#caption = { spans: parts, remaining: plainText(parts).length * READING_MS_PER_LETTER };
+  showError({ message }) {
+    this.#showMessage([{ text: message }], true);
+    this.refresh();
+  }
+
+  /** @param {Span[]} parts */
+  #showMessage(parts, isError = false) {
+    this.#caption = { spans: parts, remaining: plainText(parts).length * READING_MS_PER_LETTER, isError };
   }
 
   /** Returns the URL fragment that opens the run at the current time in Quorumscope. */
@@ -357,7 +363,7 @@ export class Player {
     this.#marks = this.#figure.marks();
     this.#caption = undefined;
     const mark = this.#marks.find(({ at, kind }) => at === time && kind === "caption");
-    if (mark) this.showMessage(spans(mark.caption));
+    if (mark) this.#showMessage(spans(mark.caption));
   }
 
   /** @param {number} now */
@@ -388,11 +394,11 @@ export class Player {
     const stops = listOf(this.#host.pauseAt ?? "caption");
     const stop = events.find(({ type }) => stops.includes(type));
     this.time = stop?.at ?? next;
-    if (stop) this.showMessage([{ text: stop.text }]);
+    if (stop) this.#showMessage([{ text: stop.text }]);
     for (const { type, ...detail } of events.filter(({ at }) => at <= this.time)) {
       if (type === "caption") {
         const parts = spans(detail.text);
-        this.showMessage(parts);
+        this.#showMessage(parts);
         detail.text = plainText(parts);
       }
       this.#emit(type, detail);
@@ -429,7 +435,8 @@ export class Player {
       theme: "page",
       still: this.#reducedMotion.matches,
     };
-    const outcome = this.time >= this.#info.end ? this.#figure.outcome() : undefined;
+    const showsOutcome = this.time >= this.#info.end && !this.#caption?.isError;
+    const outcome = showsOutcome ? this.#figure.outcome() : undefined;
     this.#view.show({
       info: this.#info,
       marks: this.#marks,

@@ -8,8 +8,8 @@
  * @returns {Poster | undefined}
  */
 export function posterOf(host) {
-  // The caption comes last. Without it, the browser has not received the whole poster yet.
-  const element = /** @type {HTMLElement} */ (host.querySelector(":scope > .qs-poster:has(.qs-caption)"));
+  // The narrow picture comes last. Without it, the browser has not received the whole poster yet.
+  const element = /** @type {HTMLElement} */ (host.querySelector(":scope > .qs-poster:has(.qs-narrow > svg)"));
   if (!element) return undefined;
   const { control, opening } = element.dataset;
   return { element, control: control && JSON.parse(control), isOpening: opening !== undefined };

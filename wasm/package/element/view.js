@@ -324,8 +324,7 @@ export class View {
         await /** @type {(...call: PlayerCall) => Promise<unknown>} */ (this.#player.call)(...call);
       }
     } catch (error) {
-      this.#player.showMessage([{ text: /** @type {Error} */ (error).message }]);
-      this.#player.refresh();
+      this.#player.showError(/** @type {Error} */ (error));
     }
   }
 
