@@ -302,6 +302,11 @@ impl Description {
         fill_texts(template, &self.values)
     }
 
+    /// Fills `template`, and takes the placeholders that this description lacks from `fallback`.
+    pub(crate) fn fill_with_fallback(&self, template: &str, fallback: &Self) -> String {
+        fill_texts(template, &[&self.values[..], &fallback.values].concat())
+    }
+
     pub(crate) fn to_line(&self) -> Option<EventLine> {
         self.line.map(|(importance, template)| EventLine { text: self.fill(template), importance })
     }

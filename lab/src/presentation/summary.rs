@@ -477,6 +477,18 @@ mod tests {
     }
 
     #[test]
+    fn workload_does_not_hide_a_disruptive_candidate() {
+        let events = all_events(
+            "protocol = 'raft'\nnodes = 3\nuntil = '12s'\nopen_sessions = true\nnetwork.latency = '1ms'\n\
+             [protocol-config]\nheartbeat = '100ms'\nelection_timeout = ['1s', '2s']\npre_vote = false\n\
+             check_quorum = false\n[[client]]\noperations = 60\n[[step]]\nat = '1ms'\ntimeout = 'n3'\n\
+             [[step]]\nat = '1s'\ncut = { between = 'n1', and = 'n3' }",
+        );
+        let lines = select(&events, 11);
+        assert!(lines.iter().any(|line| line.text.starts_with("n1 became candidate")), "{lines:#?}");
+    }
+
+    #[test]
     fn lie_that_works_is_told_to_its_end() {
         let lines = summarize(include_str!("../../../scenarios/pbft-two-liars.toml"));
         for part in ["n3 got coin=Ann", "n4 got coin=Bob", "The lie works", "Agreement is violated", "coin=Bob on n4"] {

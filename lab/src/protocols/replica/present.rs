@@ -70,7 +70,8 @@ fn explain_committed(records: Records<'_, '_>, view: &View, index: LogIndex, ter
         Some((Record { body: Body::Event(event), .. }, template)) => {
             let mut certificate = Description::with_text(out.node, &view.names);
             describe(event, &mut certificate);
-            bind!(out, reason = certificate.fill(template)).set_sentence("{reason}")
+            let reason = certificate.fill_with_fallback(template, out);
+            bind!(out, reason).set_sentence("{reason}")
         }
         _ => out.set_sentence(
             "Entry {entry} is committed: {node} holds certificates for it, signed by a quorum of the {of} \
