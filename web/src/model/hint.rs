@@ -2,7 +2,6 @@
 //!
 //! It appears below the narrator's headline while the cluster has nothing to do, and says nothing about the past.
 
-use quorumscope_core::record::Endpoint;
 use quorumscope_core::types::NodeId;
 use quorumscope_figure::glossary::literal;
 use quorumscope_lab::presentation::members::MemberStatus;

@@ -152,7 +152,8 @@ impl Cluster {
         let mut plans = Vec::new();
         for side_columns in (1..=self.sides.len().min(MAX_COLUMNS)).rev() {
             for block_columns in 1..=most_blocks.min(MAX_COLUMNS) {
-                let has_short_row = |side: &Vec<Block>| side.len() > block_columns && side.len() % block_columns > 0;
+                let has_short_row =
+                    |side: &Vec<Block>| side.len() > block_columns && !side.len().is_multiple_of(block_columns);
                 for node_columns in 1..=most_nodes.min(MAX_COLUMNS) {
                     let plan =
                         Plan { side_columns, block_columns, is_short_row_first: true, node_columns, is_ring: false };
