@@ -104,7 +104,7 @@ impl Content {
                 let found = find_problems(&mut variant, &overrides)?;
                 problems.extend(found.iter().map(|problem| format!("{} = {value}: {problem}", control.label)));
             }
-        } else if self.is_file() {
+        } else if self.is_file() || !self.captions.is_empty() {
             problems = find_problems(&mut figure, &overrides)?;
         }
         Ok(Checked { poster, problems })

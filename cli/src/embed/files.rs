@@ -18,9 +18,7 @@ const APP: &str = "quorum-scope.app";
 /// The files that the figures of a site need.
 #[derive(Clone, Copy, Default)]
 pub struct Needs {
-    /// Whether the site is opened from disk.
-    pub standalone: bool,
-    /// Whether it has a lesson, a challenge, the debugger or the default cluster.
+    /// Whether the site has a lesson, a challenge, the debugger or the default cluster.
     pub app: bool,
     /// Whether it has the debugger, in which a reader can switch off a rule and see that rule's witness.
     pub witnesses: bool,
@@ -76,18 +74,8 @@ impl Site {
             return Ok((file, None));
         }
 
-        let mut parts: Vec<&str> = page.split('/').collect();
-        parts.pop();
-        let mut is_inside = true;
-        for part in path.split('/').filter(|part| *part != ".") {
-            if part == ".." {
-                is_inside &= parts.pop().is_some();
-            } else {
-                parts.push(part);
-            }
-        }
-        let exact = parts.join("/");
-        if is_inside && let Some(file) = self.files.iter().find(|file| **file == exact) {
+        let exact = join(page, &path);
+        if let Some(file) = self.files.iter().find(|file| Some(*file) == exact.as_ref()) {
             return Ok((file, None));
         }
 
@@ -108,13 +96,26 @@ impl Site {
         if fs::read(&path).is_ok_and(|old| old == contents) {
             return Ok(());
         }
-        // An interrupted run must not leave half a page.
-        let staged = path.with_added_extension("new");
-        let written = fs::create_dir_all(path.parent().unwrap_or(&self.root))
-            .and_then(|()| fs::write(&staged, contents))
-            .and_then(|()| fs::rename(&staged, &path));
+        let written = fs::create_dir_all(path.parent().unwrap_or(&self.root)).and_then(|()| fs::write(&path, contents));
         written.map_err(|error| Failure::writing(&path, &error))
     }
+}
+
+/// Returns the path in the site of `url` on `page`, or `None` if it leads out of the site.
+pub fn join(page: &str, url: &str) -> Option<String> {
+    if url.contains("//") {
+        return None;
+    }
+    let mut parts: Vec<&str> = if url.starts_with('/') { Vec::new() } else { page.split('/').collect() };
+    parts.pop();
+    for part in url.split('/').filter(|part| !["", "."].contains(part)) {
+        if part == ".." {
+            parts.pop()?;
+        } else {
+            parts.push(part);
+        }
+    }
+    Some(parts.join("/"))
 }
 
 /// The URL of the site's `file` from `page`.
@@ -123,14 +124,17 @@ pub fn relative_url(page: &str, file: &str) -> String {
     "../".repeat(page.matches('/').count()) + &encoded
 }
 
-/// Reads the files that a site needs. Returns each with its name.
-pub fn read_assets(assets: &Assets, needs: Needs) -> Result<Vec<(String, Vec<u8>)>, Failure> {
+/// Reads the files for the loader or the standalone script at the path `script`. Returns each with its path.
+pub fn read_assets(assets: &Assets, script: &str, needs: Needs) -> Result<Vec<(String, Vec<u8>)>, Failure> {
     let read = |name: &str| {
         let missing = || Failure::environment(format!("the page has no {name}: {NO_PAGE_HINT}, or pass --web-dir"));
         assets.bytes(name).ok_or_else(missing)
     };
-    let scripts: &[&str] =
-        if needs.standalone { &[STANDALONE] } else { &[LOADER, "quorum-scope.figure.js", "quorum-scope.wasm"] };
+    let scripts: &[&str] = if script.ends_with(STANDALONE) {
+        &[STANDALONE]
+    } else {
+        &[LOADER, "quorum-scope.figure.js", "quorum-scope.wasm"]
+    };
     let mut names: Vec<String> = scripts.iter().copied().map(String::from).collect();
     if needs.app {
         let list = read(&format!("{APP}/files.txt"))?;
@@ -140,5 +144,6 @@ pub fn read_assets(assets: &Assets, needs: Needs) -> Result<Vec<(String, Vec<u8>
             }
         }
     }
-    names.into_iter().map(|name| read(&name).map(|contents| (name, contents))).collect()
+    let directory = script.trim_end_matches(|character| character != '/');
+    names.iter().map(|name| Ok((format!("{directory}{name}"), read(name)?))).collect()
 }

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use html5gum::{DefaultEmitter, StartTag, Token, Tokenizer};
+use html5gum::{DefaultEmitter, StartTag, State, Token, Tokenizer};
 
 /// The elements that have no content and no end tag.
 const VOID_ELEMENTS: [&str; 13] =
@@ -56,8 +56,13 @@ impl Document {
         emitter.naively_switch_states(true);
         let mut document = Self::default();
         let mut open: Vec<usize> = Vec::new();
-        for Ok(token) in Tokenizer::new_with_emitter(html, emitter) {
+        let mut tokenizer = Tokenizer::new_with_emitter(html, emitter);
+        while let Some(Ok(token)) = tokenizer.next() {
             match token {
+                // In inline SVG these can be empty. The tokenizer would read the rest of the page as their text.
+                Token::StartTag(tag) if tag.self_closing && matches!(tag.name.as_slice(), b"title" | b"style") => {
+                    tokenizer.set_state(State::Data);
+                }
                 Token::StartTag(tag) => {
                     let index = document.elements.len();
                     document.add_element(&tag, open.last().copied());

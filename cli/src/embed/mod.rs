@@ -11,7 +11,7 @@ mod options;
 mod page;
 mod poster;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::fs;
 use std::path::PathBuf;
@@ -37,7 +37,7 @@ Examples:
 
 Exit codes:
   0  every figure is ready
-  1  a figure cannot run, or its run contradicts its text; the other figures are ready
+  1  a figure cannot run, an expectation fails, or a lesson or a challenge fails its check; the other figures are ready
   2  the directory has no HTML pages";
 
 /// Prepare a site's figures: check them, draw their posters, and add the script
@@ -66,6 +66,12 @@ pub struct Arguments {
     format: Format,
 }
 
+impl Arguments {
+    fn script(&self) -> &'static str {
+        if self.standalone { STANDALONE } else { LOADER }
+    }
+}
+
 /// The state of one run of the command.
 struct Embedder<'a> {
     arguments: &'a Arguments,
@@ -73,8 +79,8 @@ struct Embedder<'a> {
     /// The result for each distinct figure. A generator may repeat a page, as mdBook does for printing.
     checked: BTreeMap<Content, Result<Checked, String>>,
     needs: Needs,
-    /// Whether a page gets our script. If all pages load one by themselves, the author has chosen its location.
-    adds_script: bool,
+    /// The paths in the site from which its pages load our script.
+    scripts: BTreeSet<String>,
     /// The new contents of each changed page.
     pages: Vec<(&'a str, String)>,
     problems: Vec<String>,
@@ -92,13 +98,15 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
         arguments,
         site: &site,
         checked: BTreeMap::new(),
-        needs: Needs { standalone: arguments.standalone, app: arguments.app, witnesses: arguments.app },
-        adds_script: arguments.scripts_only,
+        needs: Needs { app: arguments.app, witnesses: arguments.app },
+        scripts: BTreeSet::new(),
         pages: Vec::new(),
         problems: Vec::new(),
         notes: Vec::new(),
     };
-    if !arguments.scripts_only {
+    if arguments.scripts_only {
+        embedder.scripts.insert(arguments.script().into());
+    } else {
         if site.pages().next().is_none() {
             let directory = arguments.site.display();
             return Err(Failure::input(format!(
@@ -127,6 +135,12 @@ impl<'a> Embedder<'a> {
             return Ok(());
         }
 
+        if page.has_base() && !embeddings.is_empty() {
+            let remedy = "remove it, or add the script yourself with --scripts-only";
+            self.problems.push(format!("{}: the page's <base> breaks relative URLs; {remedy}", path.display()));
+            return Ok(());
+        }
+
         let mut figures = Vec::new();
         for (number, embedding) in (1..).zip(embeddings) {
             let location = format!("{}, figure {number}", path.display());
@@ -138,9 +152,12 @@ impl<'a> Embedder<'a> {
         }
 
         let mut head = page::stylesheet_tag(&relative_url(name, STYLESHEET));
-        if !page.has_script() {
-            self.adds_script = true;
-            head += &page::script_tag(&relative_url(name, if self.needs.standalone { STANDALONE } else { LOADER }));
+        match page.script_url() {
+            Some(url) => self.scripts.extend(files::join(name, url)),
+            None => {
+                self.scripts.insert(self.arguments.script().into());
+                head += &page::script_tag(&relative_url(name, self.arguments.script()));
+            }
         }
         self.pages.push((name, page.render(figures, &head)));
         Ok(())
@@ -154,6 +171,9 @@ impl<'a> Embedder<'a> {
         embedding: &Embedding,
         location: &str,
     ) -> Result<Option<Preparation>, String> {
+        if embedding.is_unclosed {
+            return Err("the element hides the text after it; end it with </quorum-scope>".into());
+        }
         let options = Options::new(embedding.options.clone(), !embedding.is_block)?;
         let mut attributes = options.0.clone();
         let mut location = location.to_owned();
@@ -170,6 +190,9 @@ impl<'a> Embedder<'a> {
             Source::Url(option, url) => {
                 let (file, corrected_url) = self.site.resolve(page_name, url, !page.hydrates())?;
                 attributes.extend(corrected_url.map(|url| (option.into(), url)));
+                if url.starts_with('/') && !url[1..].starts_with(file) {
+                    self.notes.push(format!("{location}: {url} is taken to be {file}, below the site's prefix"));
+                }
                 let _ = write!(location, " ({file})");
                 let source = read_text(&self.site.path(file)).map_err(|failure| failure.to_string())?;
                 if is_blank(&source) {
@@ -178,7 +201,7 @@ impl<'a> Embedder<'a> {
                 source
             }
         };
-        let captions = if embedding.is_block && source != text { block_captions(text) } else { Vec::new() };
+        let captions = if embedding.is_block && source != text { block_captions(text)? } else { Vec::new() };
         if embedding.is_block {
             attributes.entry("scenario".into()).or_insert_with(|| text.into());
         }
@@ -189,10 +212,10 @@ impl<'a> Embedder<'a> {
 
         let content = Content { options, source, captions };
         let kind = content.kind();
-        if self.needs.standalone && ![Kind::Figure, Kind::Cluster].contains(&kind) {
+        if self.arguments.standalone && ![Kind::Figure, Kind::Cluster].contains(&kind) {
             return Err("a lesson, a challenge or the debugger needs a web server; remove it, or --standalone".into());
         }
-        self.needs.app |= kind != Kind::Figure && !self.needs.standalone;
+        self.needs.app |= kind != Kind::Figure && !self.arguments.standalone;
         self.needs.witnesses |= kind == Kind::Debugger;
         let checked = self.checked.entry(content).or_insert_with_key(|content| {
             let checked = content.check();
@@ -208,9 +231,9 @@ impl<'a> Embedder<'a> {
     /// Writes the files, and reports.
     fn finish(self) -> Result<ExitCode, Failure> {
         let mut files = Vec::new();
-        if self.adds_script {
-            files =
-                files::read_assets(&crate::page::from_dir_or_default(self.arguments.web_dir.as_deref()), self.needs)?;
+        let assets = crate::page::from_dir_or_default(self.arguments.web_dir.as_deref());
+        for script in &self.scripts {
+            files.extend(files::read_assets(&assets, script, self.needs)?);
         }
         if !self.pages.is_empty() {
             files.push((STYLESHEET.into(), poster::css().into_bytes()));
@@ -278,9 +301,18 @@ fn find_source<'a>(options: &'a Options, embedding: &'a Embedding) -> Result<Sou
     }
 }
 
-/// Returns the time and the text of each caption in a code block.
-fn block_captions(text: &str) -> Vec<(String, String)> {
-    let directives = text.lines().filter_map(|line| line.strip_prefix("#:")?.trim().split_once(' '));
-    let captions = directives.filter(|(at, _)| at.starts_with(|character: char| character.is_ascii_digit()));
-    captions.map(|(at, text)| (at.into(), text.trim().into())).collect()
+/// Returns the time and the text of each caption in a code block that takes its scenario from elsewhere.
+fn block_captions(text: &str) -> Result<Vec<(String, String)>, String> {
+    let mut captions = Vec::new();
+    for line in text.trim().lines().skip(1).filter(|line| !line.trim().is_empty()) {
+        match line.strip_prefix("#:").and_then(|directive| directive.trim().split_once(' ')) {
+            Some((at, text)) if at.starts_with(|character: char| character.is_ascii_digit()) => {
+                captions.push((at.into(), text.trim().into()));
+            }
+            Some(_) | None => {
+                return Err(format!("this block can add only captions to its scenario; move \"{line}\" into that"));
+            }
+        }
+    }
+    Ok(captions)
 }

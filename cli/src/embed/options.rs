@@ -30,8 +30,11 @@ const SPECIFIC: [&str; 16] = [
 ];
 
 /// The attributes of HTML and of Markdown extensions whose names have only letters.
-const GLOBAL_ATTRIBUTES: &str = "accesskey autofocus class dir draggable exportparts hidden id inert is lang markdown \
+const GLOBAL_ATTRIBUTES: &str = "accesskey autofocus class contenteditable dir draggable exportparts hidden id inert is lang markdown \
     part popover role slot style tabindex title translate";
+
+/// The prefixes of the other attributes of HTML, and of those that frameworks add.
+const ATTRIBUTE_PREFIXES: [&str; 9] = ["on", "item", "_", "data-", "aria-", "x-", "v-", "ng-", "hx-"];
 
 /// The content of an element. All but a figure run in a frame of the app.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -66,8 +69,8 @@ impl Options {
         for name in attributes.keys() {
             let is_option = COMMON.contains(&name.as_str()) || SPECIFIC.contains(&name.as_str());
             let is_html = GLOBAL_ATTRIBUTES.split(' ').any(|global| global == name)
-                || ["on", "item", "_"].iter().any(|prefix| name.starts_with(prefix))
-                || name.contains(['-', ':', '@']);
+                || ATTRIBUTE_PREFIXES.iter().any(|prefix| name.starts_with(prefix))
+                || name.contains([':', '@', '.']);
             if !(is_option || is_element && is_html) {
                 return Err(unknown("option", name, SPECIFIC.into_iter().chain(COMMON)));
             }
@@ -118,7 +121,7 @@ impl Options {
     }
 
     fn list(&self, name: &str) -> impl Iterator<Item = &str> {
-        self.get(name).unwrap_or_default().split([' ', ',']).filter(|word| !word.is_empty())
+        self.get(name).unwrap_or_default().split([' ', ',', '\n', '\t']).filter(|word| !word.is_empty())
     }
 
     fn check_choices(&self, name: &str, choices: &[&'static str]) -> Result<(), String> {
@@ -129,7 +132,7 @@ impl Options {
     }
 
     fn number(&self, name: &str, min: f64, max: f64) -> Result<Option<f64>, String> {
-        match self.get(name).map(str::parse) {
+        match self.0.get(name).map(|value| value.parse()) {
             None => Ok(None),
             Some(Ok(number)) if (min..=max).contains(&number) => Ok(Some(number)),
             Some(_) => Err(format!("{name} must be a number from {min} to {max}")),
@@ -140,7 +143,8 @@ impl Options {
 /// Parses `600ms`, `1.5s` or a number of milliseconds.
 pub fn parse_time(text: &str) -> Result<Time, String> {
     let unit = if text.ends_with('s') { "" } else { "ms" };
-    read_time(&format!("{text}{unit}")).map_err(|error| error.to_string())
+    let zero = if text.starts_with('.') { "0" } else { "" };
+    read_time(&format!("{zero}{text}{unit}")).map_err(|error| error.to_string())
 }
 
 #[cfg(test)]

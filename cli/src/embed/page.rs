@@ -7,6 +7,7 @@ use std::ops::Range;
 
 use quorumscope_figure::is_blank;
 
+use super::files::{LOADER, STANDALONE};
 use super::html::{self, Attributes, Document, Element};
 
 const TAG: &str = "quorum-scope";
@@ -21,6 +22,9 @@ const BLOCK_MARKER: &str = "data-block";
 const WRAPPER_CLASSES: [&str; 6] =
     ["highlight", "sourceCode", "theme-code-block", "expressive-code", "listingblock", "example-wrap"];
 
+/// An element that contains one of these is more than the wrapper of a code block.
+const PROSE_ELEMENTS: [&str; 9] = ["p", "h1", "h2", "h3", "h4", "h5", "h6", "ul", "ol"];
+
 /// A figure in a page.
 pub struct Embedding {
     /// The element's attributes, or the options in a code block's first line.
@@ -28,6 +32,8 @@ pub struct Embedding {
     /// The text of the code block, or of the `<script>` that the element contains or refers to.
     pub text: Option<String>,
     pub is_block: bool,
+    /// Whether an element lacks its end tag, and so contains the text after it.
+    pub is_unclosed: bool,
     /// The element's start tag, or the empty range before the code block.
     position: Range<usize>,
 }
@@ -51,11 +57,19 @@ pub struct Page {
 impl Page {
     pub fn parse(html: &str) -> Self {
         let mut removals = Vec::new();
-        for element in Document::parse(html).elements {
-            let is_block_figure = element.name == TAG && element.attribute(BLOCK_MARKER).is_some();
-            let is_poster = element.classes().any(|class| class == "qs-poster");
-            if is_block_figure || is_poster || element.attribute(MARKER).is_some() {
-                removals.push((element.outer, String::new()));
+        let document = Document::parse(html);
+        for element in &document.elements {
+            let is_ours = match element.name.as_str() {
+                TAG => element.attribute(BLOCK_MARKER).is_some(),
+                "script" | "link" | "template" => element.attribute(MARKER).is_some(),
+                "span" => {
+                    let is_in_figure = document.ancestors(element).next().is_some_and(|parent| parent.name == TAG);
+                    is_in_figure && element.classes().any(|class| class == "qs-poster")
+                }
+                _ => false,
+            };
+            if is_ours {
+                removals.push((element.outer.clone(), String::new()));
             }
         }
         let html = html::edit(html, removals);
@@ -72,12 +86,16 @@ impl Page {
         })
     }
 
-    /// Whether the page loads one of our scripts by itself.
-    pub fn has_script(&self) -> bool {
+    /// The URL of our script, if the page loads it by itself.
+    pub fn script_url(&self) -> Option<&str> {
         let scripts = self.document.elements.iter().filter(|element| element.name == "script");
-        scripts
-            .filter_map(|script| script.attribute("src")?.split('?').next())
-            .any(|url| url.ends_with("quorum-scope.js") || url.ends_with("quorum-scope.standalone.js"))
+        let mut urls = scripts.filter_map(|script| script.attribute("src")?.split('?').next());
+        urls.find(|url| url.ends_with(LOADER) || url.ends_with(STANDALONE))
+    }
+
+    /// Whether the page has a `<base>`, from which its relative URLs start.
+    pub fn has_base(&self) -> bool {
+        self.document.elements.iter().any(|element| element.name == "base" && element.attribute("href").is_some())
     }
 
     /// The figures, in the order of the page.
@@ -89,13 +107,20 @@ impl Page {
                     options: element.attributes.clone(),
                     text: self.script_of(element).map(|script| self.document.text(script).into()),
                     is_block: false,
+                    is_unclosed: element.inner.end == element.outer.end,
                     position: element.outer.start..element.inner.start,
                 });
             } else if element.name == "pre" {
                 let text = self.code_of(element);
                 let Some(options) = parse_header(&text) else { continue };
                 let start = self.outermost_wrapper(element).outer.start;
-                embeddings.push(Embedding { options, text: Some(text), is_block: true, position: start..start });
+                embeddings.push(Embedding {
+                    options,
+                    text: Some(text),
+                    is_block: true,
+                    is_unclosed: false,
+                    position: start..start,
+                });
             }
         }
         embeddings
@@ -124,8 +149,13 @@ impl Page {
     fn outermost_wrapper<'a>(&'a self, block: &'a Element) -> &'a Element {
         let mut outermost = block;
         for wrapper in self.document.ancestors(block).filter(|ancestor| is_wrapper(ancestor)) {
-            let is_prose = |element: &Element| ["p", "h1", "h2"].contains(&element.name.as_str());
-            if self.document.descendants(wrapper).iter().any(is_prose) {
+            // Line numbers may have a `<pre>` of their own.
+            let is_other_content = |element: &Element| {
+                let has_code = || self.document.text(element).contains(|character: char| character.is_alphabetic());
+                let is_other_block = element.name == "pre" && element.outer != block.outer && has_code();
+                is_other_block || PROSE_ELEMENTS.contains(&element.name.as_str())
+            };
+            if self.document.descendants(wrapper).iter().any(is_other_content) {
                 break;
             }
             outermost = wrapper;

@@ -66,7 +66,8 @@ pub fn css() -> String {
 /// Draws the frame on which the element opens `figure`. `mount` in `player.js` chooses the same moment and caption.
 pub fn of_figure(figure: &mut Figure, options: &Options) -> Result<String, String> {
     let control = figure.script().control.clone();
-    let is_opening = options.get("autoplay").is_none() && (options.get("start").is_none() || control.is_some());
+    let has_preview = options.get("start").is_none() || figure.script().chosen_moment.is_some() || control.is_some();
+    let is_opening = has_preview && options.get("autoplay").is_none();
     let at = if is_opening { preview_time(figure) } else { figure.script().start };
 
     let chosen_panels = options.panels("panels")?;
@@ -131,12 +132,12 @@ fn of_app(
     Ok(Poster { class, data: String::new(), height, title, pictures, caption, footer: String::new() }.markup())
 }
 
-/// A figure with a control rests on its outcome. Others rest on a moment at which something happens.
 fn preview_time(figure: &mut Figure) -> Time {
-    let has_control = figure.script().control.is_some();
-    let horizon = if has_control { figure.script().end } else { figure.script().poster_time() };
-    while !figure.prepare(horizon) {}
-    if has_control { figure.script().end } else { figure.initial_time() }
+    loop {
+        if let Some(at) = figure.prepare_preview() {
+            return at;
+        }
+    }
 }
 
 fn draw(figure: &mut Figure, at: Time, [wide, narrow]: [Vec<Panel>; 2], height: f64, rows: &Rows) -> String {

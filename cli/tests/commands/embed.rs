@@ -79,6 +79,38 @@ fn relative_url_follows_a_moved_page() {
 }
 
 #[test]
+fn other_content_is_kept_and_stays_visible() {
+    let blocks = "<pre>#: quorum-scope end=1s</pre><pre>#: quorum-scope end=2s</pre>";
+    let start =
+        "<svg><title/></svg><div data-quorum-scope><span class=qs-poster>Mine</span></div><div class=highlight>";
+    let site = site_with("embed-content", &[("index.html", &format!("{start}{blocks}</div>"))]);
+    assert_eq!(embed(&site).0, 0);
+    let page = read(&site, "index.html");
+    assert!(page.contains(&format!("{start}<quorum-scope ")), "{page}");
+    assert_eq!(page.matches("</quorum-scope><pre>").count(), 2);
+}
+
+#[test]
+fn own_script_tag_gets_its_files() {
+    let page = format!("<script src=../js/quorum-scope.js></script>{}", block("end=1s"));
+    let site = site_with("embed-own-script", &[("a/index.html", &page)]);
+    assert_eq!(embed(&site).0, 0);
+    assert!(site.join("js/quorum-scope.wasm").exists() && !site.join("quorum-scope.js").exists());
+}
+
+#[test]
+fn page_that_would_break_is_reported() {
+    for (page, message) in [
+        ("<quorum-scope end=1s /><p>After", "end it with"),
+        ("<quorum-scope pause-after=x></quorum-scope>", "pause-after"),
+        ("<base href=/other/><quorum-scope end=1s></quorum-scope>", "<base>"),
+    ] {
+        let (code, report) = embed(&site_with("embed-page", &[("index.html", page)]));
+        assert!(code == 1 && report["problems"].to_string().contains(message), "{report}");
+    }
+}
+
+#[test]
 fn hydrating_page_keeps_its_body() {
     let body = format!("</head><body>{}</body>", block("scenario=split-brain"));
     let site = site_with("embed-hydrating", &[("index.html", &format!("<html data-has-hydrated=false><head>{body}"))]);
@@ -108,6 +140,7 @@ fn each_mistake_is_reported_with_its_page() {
         ("src=../../outside.toml", "no file"),
         ("src=twice.toml", "different names"),
         ("lesson=why-agree nodes=3", "nodes does not apply to a lesson"),
+        ("scenario=split-brain\n#: outcome leader", "only captions"),
         ("speed=0", "speed must be"),
         ("\nnodez = 3", "line 2"),
         ("\nuntil = '1s'\n#: 2s Too late.", "after the end"),

@@ -41,7 +41,10 @@ function textOf(block) {
 function outermost(block) {
   /** @type {HTMLElement | null | undefined} */
   const wrapper = block.parentElement?.closest(WRAPPERS);
-  return wrapper && !wrapper.querySelector("p, h1, h2") ? outermost(wrapper) : block;
+  if (!wrapper || wrapper.querySelector("p, h1, h2, h3, h4, h5, h6, ul, ol")) return block;
+  // Line numbers may have a `<pre>` of their own.
+  const codeBlocks = [...wrapper.querySelectorAll("pre")].filter(({ textContent }) => /\p{L}/u.test(textContent));
+  return codeBlocks.length > 1 ? block : outermost(wrapper);
 }
 
 /** @param {HTMLElement} block */

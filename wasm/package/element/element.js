@@ -14,7 +14,7 @@ import {
   isSet,
   propertyOf,
 } from "./options.js";
-import { posterOf } from "./poster.js";
+import { notePosterClick, posterOf } from "./poster.js";
 
 /** @import { Caption, Options, QuorumScopeElement } from "./api.js" */
 /** @import { AppKind, ContentPlayer, Kind, Method, Open, ReflectedOptions } from "./types.js" */
@@ -107,6 +107,7 @@ class QuorumScope extends Base {
     root.adoptedStyleSheets = [sheetOf(FRAME_CSS), this.#size];
     root.append(this.#probe, this.#frame);
     this.#probe.addEventListener("transitionend", () => this.#followTheme());
+    this.#slot.addEventListener("click", ({ target }) => notePosterClick(this, /** @type {Element} */ (target)));
     // Documentation sites use arrow and letter keys for navigation, and ignore preventDefault().
     for (const type of ["keydown", "keypress", "keyup"]) {
       this.addEventListener(type, (event) => event.stopPropagation());
@@ -228,6 +229,11 @@ class QuorumScope extends Base {
     this.#status.textContent = text;
     this.#poster.hidden = Boolean(this.#run?.player);
     this.#frame.classList.toggle("failed", this.state === "error");
+    // A figure with a poster has been checked, so its error is likely that of a download.
+    const canRetry = this.state === "error" && Boolean(posterOf(this));
+    this.#frame.classList.toggle("retry", canRetry);
+    if (canRetry)
+      this.#status.prepend(Object.assign(make("button", {}, "Try again"), { onclick: () => this.#discard() }));
   }
 
   #wake() {

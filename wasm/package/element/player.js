@@ -111,7 +111,8 @@ export class Player {
     await pause();
     this.#restart();
     await pause();
-    this.#opening = !this.#autoplays() && (this.#host.start === null || Boolean(this.#info.control));
+    const hasPreview = this.#host.start === null || this.#info.hasChosenMoment || Boolean(this.#info.control);
+    this.#opening = hasPreview && !this.#autoplays();
     await (this.#opening ? this.#moveToPreview() : this.#moveTo(this.#info.start));
     await pause();
     // Warm-up: compiles the rendering code. The result is discarded, so this task causes no layout.
@@ -236,7 +237,7 @@ export class Player {
     this.#restart(String(value));
     this.pause();
     this.#opening = true;
-    await this.#moveToPreview();
+    await this.#moveTo(this.#info.end);
   }
 
   /**
@@ -348,11 +349,9 @@ export class Player {
     this.#complete = false;
   }
 
-  /** A figure with a control rests on its outcome. Others rest on a moment at which something happens. */
   async #moveToPreview() {
-    if (this.#info.control) return this.#moveTo(this.#info.end);
-    await this.#moveTo(this.#info.poster);
-    await this.#moveTo(this.#figure.opening());
+    await inSlices(this.#signal, () => this.#figure.preview() !== undefined);
+    await this.#moveTo(/** @type {number} */ (this.#figure.preview()));
   }
 
   /** @param {number} wanted */

@@ -34,3 +34,16 @@ export function storedPoster(text) {
   const templates = document.querySelectorAll("template[data-quorum-scope]");
   return [...templates].find(({ dataset }) => dataset.quorumScope === text.trim())?.content.cloneNode(true);
 }
+
+/**
+ * Remembers a click on a node of the poster. The view, which may not have loaded yet, carries it out.
+ * @param {Element} host
+ * @param {Element} target
+ */
+export function notePosterClick(host, target) {
+  const node = target.closest("[data-node]")?.getAttribute("data-node");
+  const poster = posterOf(host)?.element;
+  if (!node || !poster) return;
+  poster.dataset.clicked = node;
+  poster.dispatchEvent(new Event("change"));
+}

@@ -83,7 +83,8 @@ export interface FigureInfo {
   nodes: string[];
   start: number;
   end: number;
-  poster: number;
+  /** Whether the scenario determines its opening frame. */
+  hasChosenMoment: boolean;
   /** The default panels, separated by spaces. */
   panels: string;
   control?: Control;

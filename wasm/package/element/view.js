@@ -100,6 +100,7 @@ export class View {
   #stageSize = "";
   #announcedAt = -Infinity;
   #writes = 0;
+  #actions = Promise.resolve();
   /** @type {Poster | undefined} */
   #poster;
   #host;
@@ -148,10 +149,13 @@ export class View {
     toggle.title = toggle.ariaLabel = STRINGS.play;
     clock.textContent = STRINGS.loading;
     this.#showLink("");
-    poster.element.onclick = ({ target }) => {
-      const id = /** @type {Element} */ (target).closest("[data-node]")?.getAttribute("data-node");
-      if (id && !this.#control) this.#act(["toggleNode", id], ["play"]);
+    const takeClick = () => {
+      const { clicked } = poster.element.dataset;
+      delete poster.element.dataset.clicked;
+      if (clicked && !this.#control) this.#act(["toggleNode", clicked], ["play"]);
     };
+    poster.element.onchange = takeClick;
+    takeClick();
   }
 
   /** @param {CSSStyleSheet} sheet */
@@ -174,7 +178,7 @@ export class View {
   remove() {
     this.#resizes.disconnect();
     this.#root.remove();
-    if (this.#poster) this.#poster.element.onclick = null;
+    if (this.#poster) this.#poster.element.onchange = null;
   }
 
   /** @param {Scene} scene */
@@ -314,18 +318,19 @@ export class View {
   }
 
   /**
-   * Calls player methods in sequence. If one fails, shows the error in the caption.
+   * Calls player methods in sequence, after those of the reader's earlier actions. If one fails, shows the error in the
+   * caption.
    * @param {PlayerCall[]} calls
    */
-  async #act(...calls) {
+  #act(...calls) {
     if (!this.#scene) this.#parts.offer.textContent = STRINGS.loading;
-    try {
+    const run = async () => {
       for (const call of calls) {
         await /** @type {(...call: PlayerCall) => Promise<unknown>} */ (this.#player.call)(...call);
       }
-    } catch (error) {
-      this.#player.showError(/** @type {Error} */ (error));
-    }
+    };
+    this.#actions = this.#actions.then(run).catch((error) => this.#player.showError(error));
+    return this.#actions;
   }
 
   #listen() {

@@ -80,6 +80,9 @@ impl FinishedRun<'_> {
         }
         for fact in facts {
             let sentence = match fact {
+                Fact::Leader | Fact::Elections if self.view.presentation().rotates_leaders => {
+                    "Leaders take turns, without elections.".into()
+                }
                 Fact::Leader => self.leader(),
                 Fact::Elections => self.elections(),
                 Fact::Commit => self.commit(),
@@ -91,7 +94,7 @@ impl FinishedRun<'_> {
                 Fact::Safety if is_violated => continue,
                 Fact::Safety => "No safety violation.".into(),
             };
-            if !sentence.is_empty() {
+            if !sentence.is_empty() && !sentences.contains(&sentence) {
                 sentences.push(sentence);
             }
         }
@@ -119,12 +122,11 @@ impl FinishedRun<'_> {
             other => format!("new {}", other.presentation().term_noun),
         };
         match (count, leaderless) {
-            (0, _) => format!("No {noun} begins."),
-            (1, 0) => format!("1 {noun} begins."),
-            (1, _) => format!("1 {noun} begins, and yields no leader."),
-            (_, 0) => format!("{count} {noun}s begin."),
-            (_, 1) => format!("{count} {noun}s begin, and 1 yields no leader."),
-            _ => format!("{count} {noun}s begin, and {leaderless} yield no leader."),
+            (0, _) => format!("There is no {noun}."),
+            (1, 0) => format!("There is 1 {noun}."),
+            (1, _) => format!("There is 1 {noun}, which yields no leader."),
+            (_, 0) => format!("There are {count} {noun}s."),
+            (_, _) => format!("There are {count} {noun}s, {leaderless} without a leader."),
         }
     }
 
@@ -194,17 +196,23 @@ impl FinishedRun<'_> {
         format!("The longest wait is {wait}, for {}{ending}.", self.view.names.client(client))
     }
 
-    /// An outage begins when a request is pending, and ends when any request succeeds.
+    /// An outage is a period in which some request is always waiting, and none succeeds.
     fn longest_outage(&self) -> String {
-        let requests = self.requests();
-        let successes: Vec<Time> = requests.iter().filter_map(|(_, request)| succeeded_at(request)).collect();
+        let requests: Vec<&OperationView> = self.requests().into_iter().map(|(_, request)| request).collect();
+        let successes: Vec<Time> = requests.iter().filter_map(|request| succeeded_at(request)).collect();
         let mut longest: Option<(Time, Time)> = None;
-        for (_, request) in &requests {
+        for request in &requests {
             // Other clients may succeed while this request waits. Each of their successes starts another period.
             let mut from = request.invoked_at.max(self.start);
             while from < self.ended_at(request) {
-                let next_success = successes.iter().copied().filter(|at| *at > from).min();
-                let to = next_success.unwrap_or(self.end);
+                let next_success = successes.iter().copied().filter(|at| *at > from).min().unwrap_or(self.end);
+                let mut to = from;
+                while to < next_success
+                    && let Some(waiting) =
+                        requests.iter().find(|other| other.invoked_at <= to && to < self.ended_at(other))
+                {
+                    to = self.ended_at(waiting).min(next_success);
+                }
                 if longest.is_none_or(|(known_from, known_to)| to.0 - from.0 > known_to.0 - known_from.0) {
                     longest = Some((from, to));
                 }
@@ -212,8 +220,20 @@ impl FinishedRun<'_> {
             }
         }
         let Some((from, to)) = longest else { return NO_REQUESTS.into() };
-        let ending = if successes.contains(&to) { "" } else { " to the end" };
-        format!("The longest outage lasts {}, from {}{ending}.", millis(to.0 - from.0), millis(from.0))
+        let length = millis(to.0 - from.0);
+        let have_all_succeeded =
+            requests.iter().all(|request| request.completion.is_none() || succeeded_at(request).is_some());
+        if to.0 - from.0 < MIN_OUTAGE_MICROS && have_all_succeeded {
+            return format!("There is no outage: service pauses for at most {length}.");
+        }
+        let start = millis(from.0);
+        if successes.contains(&to) {
+            format!("The longest outage lasts {length}, from {start}.")
+        } else if to == self.end {
+            format!("The longest outage lasts {length}, from {start} to the end.")
+        } else {
+            format!("The longest outage lasts at least {length}, from {start} until the clients give up.")
+        }
     }
 
     fn values(&self) -> String {
@@ -232,6 +252,9 @@ impl FinishedRun<'_> {
         if parts.is_empty() { String::new() } else { parts.join("; ") + "." }
     }
 }
+
+/// A shorter period without a success is an ordinary response time, even across regions.
+const MIN_OUTAGE_MICROS: u64 = 200_000;
 
 const NO_REQUESTS: &str = "No client waits for a response.";
 
@@ -297,7 +320,29 @@ mod tests {
     fn idle_cluster_has_no_outage() {
         assert_eq!(
             outcome("pbft", "elections outage", "until = '1s'"),
-            "No new view begins. No client waits for a response."
+            "There is no new view. No client waits for a response."
+        );
+    }
+
+    #[test]
+    fn response_time_is_not_an_outage() {
+        let text = outcome("pbft", "outage", "until = '2s'\nclient = [{ operations = 5 }]");
+        assert!(text.starts_with("There is no outage"), "{text}");
+    }
+
+    #[test]
+    fn outage_ends_when_nobody_waits() {
+        let steps = "nodes = 3\nuntil = '5s'\nclient = [{ attempts = 1 }]\nstep = [{ at = '1s', crash = 'all' }, \
+            { at = '1100ms', propose = { to = 'n1', set = { key = 'x', value = '1' } } }, { at = '2s', restart = 'down' }]";
+        let expected = "The longest outage lasts at least 500 ms, from 1100 ms until the clients give up.";
+        assert_eq!(outcome("raft", "outage", steps), expected);
+    }
+
+    #[test]
+    fn rotating_leaders_are_not_elections() {
+        assert_eq!(
+            outcome("hotstuff", "leader elections", "until = '200ms'"),
+            "Leaders take turns, without elections."
         );
     }
 
@@ -305,7 +350,7 @@ mod tests {
     fn elections_count_terms_without_a_leader() {
         let steps = "nodes = 3\nuntil = '120ms'\nprotocol-config.pre_vote = false\n\
             step = [{ at = '1ms', timeout = 'n1' }, { at = '50ms', crash = ['n1', 'n2'] }, { at = '70ms', timeout = 'n3' }]";
-        assert_eq!(outcome("raft", "elections", steps), "2 elections begin, and 1 yields no leader.");
+        assert_eq!(outcome("raft", "elections", steps), "There are 2 elections, 1 without a leader.");
     }
 
     #[test]

@@ -157,12 +157,12 @@ impl Figure {
     /// Picks a time for the initial frame. Call `prepare` for the script's [`poster_time`](Script::poster_time) first.
     ///
     /// This is shortly before the last commit, while the deciding messages are in flight. It is the poster time instead
-    /// if the script has captions or is a paper's figure, nothing commits, a fault follows the last commit, or a
+    /// if the script has captions or a chosen moment, nothing commits, a fault follows the last commit, or a
     /// property is violated.
     #[must_use]
     pub fn initial_time(&self) -> Time {
-        let Script { scenario, captions, start, end, paper_moment, .. } = &self.script;
-        let has_chosen_moment = !captions.is_empty() || paper_moment.is_some();
+        let Script { scenario, captions, start, end, chosen_moment, .. } = &self.script;
+        let has_chosen_moment = !captions.is_empty() || chosen_moment.is_some();
         let events = || self.events().iter().filter(|event| (*start..=*end).contains(&event.at));
         let has_violation = events().any(|event| matches!(event.kind, EventKind::Violation(_)));
         match events().rfind(|event| matches!(event.kind, EventKind::Commit(..) | EventKind::Fault)) {
@@ -171,6 +171,17 @@ impl Figure {
             }
             Some(_) | None => self.script.poster_time(),
         }
+    }
+
+    /// Runs one slice of the simulation. Once it can, returns the time at which the element rests until the reader plays
+    /// it: the chosen moment, the outcome of a control's value, or else the [`initial_time`](Self::initial_time).
+    pub fn prepare_preview(&mut self) -> Option<Time> {
+        let rests_on_outcome = self.script.control.is_some() && self.script.chosen_moment.is_none();
+        let horizon = if rests_on_outcome { self.script.end } else { self.script.poster_time() };
+        if !self.prepare(horizon) {
+            return None;
+        }
+        Some(if rests_on_outcome { self.script.end } else { self.initial_time() })
     }
 
     /// Returns the state of the cluster at time `at`.

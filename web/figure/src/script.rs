@@ -2,7 +2,8 @@
 //!
 //! The source consists of a scenario (TOML or a built-in name), options that override it, and captions. A caption is a
 //! comment line such as `#: 600ms The network splits.`, so the text remains a valid scenario. A line such as
-//! `#: show roles values` selects the details of the cluster panel. `control` and `outcome` parse the other `#:` lines.
+//! `#: show roles values` selects the details of the cluster panel, and `#: poster 3s` the opening frame. `control` and
+//! `outcome` parse the other `#:` lines.
 
 use quorumscope_catalogue::{self as catalogue, NamedRun};
 use quorumscope_core::types::Time;
@@ -65,8 +66,8 @@ pub struct Script {
     pub details: Details,
     /// The panels to show if the author chooses none: those of a paper's figure, or else the cluster.
     pub panels: Vec<Panel>,
-    /// The time of the state that a paper's figure shows. `None` for any other run, and after an override changes it.
-    pub paper_moment: Option<Time>,
+    /// The time of the opening frame, if a `#: poster` line or a paper's figure determines it.
+    pub chosen_moment: Option<Time>,
     /// The slider or switch, at the value of this script.
     pub control: Option<Control>,
     /// The facts to report at the end. Empty if the figure reports no outcome.
@@ -165,7 +166,7 @@ impl Script {
             start: at,
             end: at,
             panels: vec![Panel::Cluster],
-            paper_moment: None,
+            chosen_moment: None,
             control: None,
             facts: Vec::new(),
             written,
@@ -203,7 +204,7 @@ impl Script {
             script.read_captions(text)?;
         }
         if paper_view.is_some() && !is_overridden {
-            script.paper_moment = named_run.and_then(NamedRun::key_moment);
+            script.chosen_moment = named_run.and_then(NamedRun::key_moment);
         }
 
         let [page_start, page_end] = named_run.map(NamedRun::time_range).unwrap_or_default();
@@ -231,6 +232,9 @@ impl Script {
         if script.start >= script.end {
             return Err(Error::Option("the end must be later than the start".into()));
         }
+        if let Some((number, _, at)) = directives(text).find(|(_, keyword, _)| *keyword == "poster") {
+            script.chosen_moment = Some(Time(parse_duration(at).map_err(|message| line_error(number, message))?.0));
+        }
         Ok(script)
     }
 
@@ -247,11 +251,11 @@ impl Script {
         Some(Time(key_moment.0.saturating_sub(self.speed().span(LEAD_IN_MS).whole_micros())))
     }
 
-    /// The time to use for a static image: that of the middle caption or of a paper's figure, or else the end.
+    /// The time to use for a static image: the chosen moment, that of the middle caption, or else the end.
     #[must_use]
     pub fn poster_time(&self) -> Time {
         let middle = self.captions.get(self.captions.len() / 2);
-        let time = middle.map(|(at, _)| *at).or(self.paper_moment).unwrap_or(self.end);
+        let time = self.chosen_moment.or(middle.map(|(at, _)| *at)).unwrap_or(self.end);
         time.max(self.start).min(self.end)
     }
 

@@ -123,7 +123,7 @@ fn paper_run_opens_as_its_figure() {
     assert_eq!(read("raft-figure-6", None).panels, [Panel::Logs]);
     assert_eq!(read("raft-figure-7", None).panels, [Panel::Cluster, Panel::Logs]);
     assert_eq!(read("pbft-figure-1", None).panels, [Panel::Round]);
-    assert_eq!(read("raft-figure-5", Some(9)).paper_moment, None);
+    assert_eq!(read("raft-figure-5", Some(9)).chosen_moment, None);
 }
 
 #[test]

@@ -341,6 +341,7 @@ impl<'a> Moment<'a> {
         let (headline, detail) = match (stale_leader, new_leader) {
             (Some(_), Some(_)) => wording::TWO_LEADERS,
             (Some(_), None) => wording::LEADER_CUT_OFF,
+            (None, None) if !view.presentation().rotates_leaders => wording::NODES_CUT_OFF_WITHOUT_LEADER,
             (None, _) => wording::NODES_CUT_OFF,
         };
 

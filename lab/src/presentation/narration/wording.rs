@@ -31,6 +31,8 @@ pub(super) const LEADER_CUT_OFF: (&str, &str) =
     ("{old} still acts as {leader}, but cannot reach a quorum.", "It can take requests, but cannot commit them.");
 pub(super) const NODES_CUT_OFF: (&str, &str) =
     ("{nodes} cannot reach a quorum.", "The others still form one, so they can commit.");
+pub(super) const NODES_CUT_OFF_WITHOUT_LEADER: (&str, &str) =
+    ("{nodes} cannot reach a quorum.", "The others still form one, but they need a {leader} to commit.");
 
 // The details of observations.
 pub(super) const BATCH_KEPT: &str =

@@ -16,11 +16,12 @@ const SWITCH = `start=10ms
 #: outcome elections
 nodes = 3 #: 3 | 5
 until = "500ms"`;
-const NAMED = `panels="ring log" narrow-panels=ring
+const NAMED = `start=10ms panels="ring log" narrow-panels=ring
 nodes = 3
 until = "500ms"
 node.n1.name = "<b>etcd-1"
 zones = { Dublin = ["n1", "n2"], Oregon = ["n3"] }
+#: poster 400ms
 #: 400ms See **the** [report](https://example.org/) on \`etcd\`.`;
 
 const test = base.extend({
@@ -90,11 +91,13 @@ onScreens(SCREENS, () => {
 test("clicks before the engine has loaded are carried out", async ({ page, visitPrepared }) => {
   await page.setViewportSize({ width: 800, height: 3000 });
   const release = await hold(page, "**/*.wasm");
+  const releasePlayer = await hold(page, "**/quorum-scope.figure.js");
   await visitPrepared([`\n${SCENARIO}`, "scenario=leader-election", SWITCH].map(block).join(""));
   const [played, crashed, switched] = [0, 1, 2].map((index) => page.locator("quorum-scope").nth(index));
-  await played.getByRole("button", { name: "Play from the start" }).dblclick();
-  await crashed.getByRole("button", { name: "Write" }).waitFor();
+  await page.waitForFunction(() => customElements.get("quorum-scope"));
   await crashed.locator('[data-node="n2"]:visible').click();
+  releasePlayer();
+  await played.getByRole("button", { name: "Play from the start" }).dblclick();
   await switched.getByRole("radio", { name: "5" }).click();
   expect(await axe(page)).toEqual([]);
   release();
@@ -111,8 +114,11 @@ test("a poster stays if the engine does not load, and goes if the scenario chang
   await visitPrepared(block("scenario=split-brain"));
   await page.getByText("This figure cannot run").waitFor();
   await expect(page.locator("[data-node]:visible")).toHaveCount(5);
-  await page.locator("quorum-scope").evaluate((figure) => Object.assign(figure, { seed: 2 }).ready.catch(() => {}));
-  await expect(page.locator("[data-node]")).toHaveCount(0);
+  await page.unrouteAll();
+  await page.getByRole("button", { name: "Try again" }).click();
+  await page.getByRole("button", { name: "Crash n2" }).waitFor();
+  await page.locator("quorum-scope").evaluate((figure) => Object.assign(figure, { seed: 2 }).ready);
+  await expect(page.locator(".qs-poster")).toHaveCount(0);
   ignoreMessages(page, /ERR_FAILED/);
 });
 

@@ -385,3 +385,21 @@ fn named_nodes_keep_their_logs_on_the_page() {
         }
     }
 }
+
+#[test]
+fn no_node_hides_a_cut_link() {
+    for pattern in NAME_PATTERNS {
+        let mut view = cluster(&[0; 3], 1);
+        give_names(&mut view, [pattern; 3], &[0, 1, 2], 3);
+        let ends = [NodeId(1), NodeId(3)].map(Endpoint::Node);
+        view.cut.extend([(ends[0], ends[1]), (ends[1], ends[0])]);
+        for size in SIZES {
+            let layout = ring::layout(&view, size, Details::default());
+            let middle = layout.node_position(NodeId(2)).unwrap();
+            for link in crate::scene::ring::lanes(&view, &layout) {
+                let is_cut = view.cut.contains(&(Endpoint::Node(link.from), Endpoint::Node(link.to)));
+                assert!(!is_cut || middle.distance(link.lane.point_at(0.47)) > layout.radius, "{pattern} in {size:?}");
+            }
+        }
+    }
+}

@@ -124,7 +124,7 @@ impl Lesson {
         for (event, result) in events_with_facts.zip(run.expectations().iter().skip(choice_count)) {
             match result.held {
                 Some(true) => {}
-                Some(false) => report(event.offset, format!("this event does not occur: {}", result.detail)),
+                Some(false) => report(event.offset, format!("this event does not occur; instead, {}", result.detail)),
                 None => report(event.offset, "this event has not occurred when the page stops".into()),
             }
         }

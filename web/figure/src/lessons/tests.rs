@@ -103,7 +103,11 @@ fn verdicts_avoid_bare_values_and_repeated_no() {
 fn check_rejects_claims_that_run_contradicts() {
     assert_eq!(problem_messages(example()), [""; 0]);
     for (original, replacement, problem) in [
-        ("node = \"n2\", is = \"candidate\"", "node = \"n2\", is = \"leader\"", "this event does not occur: n2 is"),
+        (
+            "node = \"n2\", is = \"candidate\"",
+            "node = \"n2\", is = \"leader\"",
+            "this event does not occur; instead, n2 is",
+        ),
         ("line = \"n1 crashed\"", "line = \"n1 refused\"", "no line since the previous event contains"),
         ("n2 asks for votes.", "n2 asks n7 for votes.", "no event of this page names \"n7\""),
         ("by = \"300ms\", leader = \"n2\"", "by = \"300ms\", leader = \"n1\"", "this choice is already true before"),

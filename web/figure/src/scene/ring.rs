@@ -13,6 +13,7 @@ use quorumscope_lab::view::{Liveness, NodeView, View};
 
 use super::geometry::{FixedDecimal, Lane, Point};
 use super::layout::Layout;
+use super::route::route;
 use super::sides::connected_components;
 
 /// The number of hues that terms cycle through. The term's number is always shown too.
@@ -263,7 +264,8 @@ pub fn lanes(view: &View, layout: &Layout) -> Vec<LaneShape> {
     let mut lanes = Vec::new();
     for from in view.nodes.keys() {
         for to in view.nodes.keys().filter(|to| *to != from) {
-            let Some(lane) = layout.lane(Endpoint::Node(*from), Endpoint::Node(*to)) else { continue };
+            let (sender, receiver) = (Endpoint::Node(*from), Endpoint::Node(*to));
+            let Some(mut lane) = layout.lane(sender, receiver) else { continue };
             let state = match (is_cut(view, *from, *to), is_cut(view, *to, *from)) {
                 (true, true) if are_connected(from, to) => LaneState::Cut,
                 (true, true) => LaneState::Apart,
@@ -271,10 +273,20 @@ pub fn lanes(view: &View, layout: &Layout) -> Vec<LaneShape> {
                 (false, _) if !is_running(from) || !is_running(to) => LaneState::Idle,
                 (false, _) => LaneState::Open,
             };
+            // In a row of nodes, the one in the middle would hide the cut.
+            if matches!(state, LaneState::Cut | LaneState::CutOneWay) && passes_behind_node(lane, layout, [*from, *to])
+            {
+                lane = route(layout, &[], sender, receiver).unwrap_or(lane);
+            }
             lanes.push(LaneShape { from: *from, to: *to, lane, state });
         }
     }
     lanes
+}
+
+fn passes_behind_node(lane: Lane, layout: &Layout, ends: [NodeId; 2]) -> bool {
+    let mut other_nodes = layout.nodes().filter(|(node, _)| !ends.contains(node));
+    other_nodes.any(|(_, center)| [0.3, 0.5, 0.7].iter().any(|t| center.distance(lane.point_at(*t)) < layout.radius))
 }
 
 /// Whether one direction of a link is cut.

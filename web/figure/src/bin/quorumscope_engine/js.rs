@@ -27,7 +27,7 @@ impl Figure {
         Ok(Self { inner: quorumscope_figure::Figure::new(script)? })
     }
 
-    /// Returns the figure's metadata: `{name, about, protocol, nodes, start, end, poster, panels, control?}`.
+    /// Returns the figure's metadata: `{name, about, protocol, nodes, start, end, hasChosenMoment, panels, control?}`.
     /// `about` is rich text, for `spans`. `panels` has the names of the default panels, separated by spaces.
     pub fn info(&self) -> JsValue {
         let script @ Script { scenario, .. } = self.inner.script();
@@ -40,7 +40,7 @@ impl Figure {
             ("nodes", nodes.into()),
             ("start", to_millis(script.start).into()),
             ("end", to_millis(script.end).into()),
-            ("poster", to_millis(script.poster_time()).into()),
+            ("hasChosenMoment", script.chosen_moment.is_some().into()),
             ("control", script.control.as_ref().map(control_object).into()),
             ("panels", panels.join(" ").into()),
         ])
@@ -51,9 +51,9 @@ impl Figure {
         self.inner.prepare(time_from_millis(at))
     }
 
-    /// Returns the time of the initial frame. Call `prepare` for the `poster` time first.
-    pub fn opening(&self) -> f64 {
-        to_millis(self.inner.initial_time())
+    /// Runs one slice of the simulation. Call it repeatedly until it returns the time of the preview.
+    pub fn preview(&mut self) -> Option<f64> {
+        self.inner.prepare_preview().map(to_millis)
     }
 
     /// Returns the cursor position after `real_ms` milliseconds of playback from `at`.
