@@ -51,6 +51,19 @@ impl TakenSnapshot {
     pub fn of_tree(index: LogIndex, tree: StateTree) -> Self {
         Self { index, digest: tree.digest(), data: tree.into() }
     }
+
+    /// Reports that the state of the checkpoint at `index` could not be saved. A Byzantine replica then does not vote
+    /// for that checkpoint. The final checkpoint of an epoch must not be skipped.
+    #[must_use]
+    pub fn skipped(index: LogIndex) -> Self {
+        Self { index, digest: Digest(0), data: Blob::default() }
+    }
+
+    /// Whether this is the result of [`Self::skipped`]. The data of a state is never empty, because it has the sessions.
+    #[must_use]
+    pub fn is_skipped(&self) -> bool {
+        self.data.is_empty()
+    }
 }
 
 /// A snapshot's metadata.

@@ -250,6 +250,9 @@ impl<S: StateMachine<Command: Debug, Output: Debug>> Checker<S> {
         if let (Some(frozen), Some(previous)) = (frozen, self.steps.last())
             && !is_permutation(&frozen.snapshot(), &previous.expected.snapshot)
         {
+            if let Some(reason) = frozen.failure() {
+                return Err(finding_of(FailureKind::Fatal, reason.into()));
+            }
             let text = "the copy that `freeze` returned before this step no longer has the state of that time.\n\
                 The copy must be complete, and must not share mutable state with the original.";
             return Err(finding_of(FailureKind::Snapshot, text.into()));

@@ -58,7 +58,7 @@ pub(super) struct Observation {
 /// The reason why a state machine is unusable after a step.
 #[derive(Clone, Debug)]
 pub(super) enum Fault {
-    /// A real node would stop with this message.
+    /// A real node would stop, or fail to take a snapshot, with this message.
     Fatal(String),
     /// An invariant failed with this explanation.
     Invariant(String),

@@ -154,8 +154,8 @@ impl<S: StateMachine> Handle<S> {
     /// A quorum must confirm the state first.
     ///
     /// # Errors
-    /// [`Rejection::Unsupported`] under a Byzantine protocol, whose replicas take snapshots together. After a timeout,
-    /// the snapshot continues in the background.
+    /// [`Rejection::Unsupported`] under a Byzantine protocol, whose replicas take snapshots together, and
+    /// [`Rejection::Snapshot`] if the state cannot be saved. After a timeout, the snapshot continues in the background.
     ///
     /// # Examples
     /// ```
@@ -173,6 +173,7 @@ impl<S: StateMachine> Handle<S> {
         match timeout_at(self.deadline(), snapshot).await.map_err(|_| TIMED_OUT)? {
             Ok(observation) => Ok(observation.snapshot_index),
             Err(AdminError::Stopped) => Err(self.connection.stopped_error().await),
+            Err(AdminError::Rejected(reason)) => Err(Rejection::Snapshot(reason).into()),
             Err(error) => Err(unsupported_rejection(&error).into()),
         }
     }

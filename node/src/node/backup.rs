@@ -19,6 +19,7 @@ use super::agreement::replica_info;
 use super::error::Rejection;
 use super::handle::{Connection, Handle};
 use super::{Node, config_for_machine, on_disk, stored_machine_name};
+use crate::os::lock;
 use crate::runtime::machine_thread::{CallError, MachineLock};
 use crate::runtime::{NodeError, StateCopy, offline};
 use crate::setup::backup::application::{Backup, BackupWriter, Header, OpenBackup};
@@ -27,6 +28,14 @@ use crate::setup::config::library::Config;
 
 /// How long after the request timeout a backup still waits for the state machine, which may serialize a large state.
 const FREEZE_TIMEOUT: Duration = Duration::from_secs(300);
+
+/// The failed calls of [`Handle::backup`] since the node started.
+#[derive(Debug, Default)]
+pub(super) struct BackupFailures {
+    pub(super) count: u64,
+    /// `None` if the latest call has succeeded.
+    pub(super) last_error: Option<String>,
+}
 
 /// The result of [`Node::retire`].
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -52,8 +61,9 @@ impl<S: StateMachine> Handle<S> {
     /// [timeout](Self::with_timeout) limits the wait for a quorum, not the time for writing.
     ///
     /// # Errors
-    /// [`Rejection::Backup`] if the file exists or cannot be written, or if another backup is in progress. Otherwise as
-    /// for [`Self::read`]. Without a quorum, use [`Node::retire`].
+    /// [`Rejection::Backup`] if the state cannot be saved, if the file exists or cannot be written, or if another backup
+    /// is in progress. Otherwise as for [`Self::read`]. Without a quorum, use [`Node::retire`]. The node keeps running,
+    /// and the call can be repeated.
     ///
     /// # Examples
     /// ```
@@ -66,7 +76,11 @@ impl<S: StateMachine> Handle<S> {
     /// ```
     pub async fn backup(&self, path: impl AsRef<Path>) -> Result<Backup, Rejection> {
         let backup = self.connection.backup(stored_machine_name::<S>(), path.as_ref().to_owned(), self.deadline());
-        backup.instrument(info_span!("consensus.backup", node = %self.id())).await
+        let result = backup.instrument(info_span!("consensus.backup", node = %self.id())).await;
+        let mut failures = lock(&self.connection.backup_failures);
+        failures.count += u64::from(result.is_err());
+        failures.last_error = result.as_ref().err().map(Rejection::to_string);
+        result
     }
 }
 
@@ -82,7 +96,7 @@ impl<S: StateMachine> Node<S> {
     ///
     /// # Errors
     /// Fails if the file is damaged or belongs to another state machine or a newer version, if `config` does not meet
-    /// these conditions, or as [`Node::init`] does.
+    /// these conditions, or as [`Node::init`] does. After an error or a crash, the call can be repeated.
     ///
     /// # Examples
     ///
@@ -228,9 +242,9 @@ impl Connection {
         path: PathBuf,
         deadline: Instant,
     ) -> Result<Backup, Rejection> {
-        let pinning = self.machine.call(|machine, _| machine.get::<DiskMachine>()?.pin());
+        let pinning = self.machine.call(|machine, _| machine.get::<DiskMachine>().map(DiskMachine::pin));
         let state = match timeout_at(deadline + FREEZE_TIMEOUT, pinning).await.map_err(|_| Rejection::Busy)? {
-            Ok(Some(state)) => state,
+            Ok(Some(pinned)) => pinned.map_err(Rejection::Backup)?,
             Err(CallError::Overloaded) => return Err(Rejection::Overloaded),
             Ok(None) | Err(CallError::Stopped) => return Err(Rejection::Stopped(self.replica.failure().await)),
         };

@@ -86,6 +86,9 @@ pub enum Rejection {
     /// The backup was not written, for this reason.
     #[error("{0}")]
     Backup(String),
+    /// The state could not be saved, for this reason. The node keeps its log, and tries again by itself.
+    #[error("{0}")]
+    Snapshot(String),
     /// The node did not apply the entry at this index before the timeout.
     #[error("the node did not apply entry {0} before the timeout; check `Status::stall`")]
     NotApplied(LogIndex),

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::marker::PhantomData;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -18,6 +18,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tracing::{Instrument as _, debug_span};
 
+use super::backup::BackupFailures;
 use super::error::{Rejection, RequestError, UnknownOutcome};
 use super::subscription::{Subscribers, Subscription};
 use crate::net::peers::WeakPeers;
@@ -56,6 +57,7 @@ pub(super) struct Connection {
     pub(super) config: ReplicaConfig,
     pub(super) subscribers: Weak<Subscribers>,
     pub(super) verification: watch::Sender<Verification>,
+    pub(super) backup_failures: Mutex<BackupFailures>,
 }
 
 /// The result of a command.

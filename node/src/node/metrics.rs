@@ -14,8 +14,10 @@ use tokio::sync::watch;
 
 use super::error::Rejection;
 use super::handle::{Connection, Handle};
+use crate::os::lock;
 use crate::runtime::handle as replica;
-use crate::runtime::metrics::{Meter, Scrape};
+use crate::runtime::metrics::{Meter, Metric, Row, Scrape, counter, gauge};
+use crate::runtime::observed::Observation;
 
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(250);
 
@@ -60,7 +62,21 @@ impl<S: StateMachine> Handle<S> {
 impl Connection {
     async fn sample(&self, meter: &Meter) -> Result<Arc<Scrape>, Rejection> {
         let (peers, reading) = self.health_inputs().await?;
-        Ok(Arc::new(Scrape::new(meter.single_group_metrics(&peers, reading))))
+        let mut metrics = Metric::from_rows(None, self.application_rows(&reading.observation));
+        metrics.extend(meter.single_group_metrics(&peers, reading));
+        Ok(Arc::new(Scrape::new(metrics)))
+    }
+
+    /// The failures of an application's code that do not stop its node.
+    #[rustfmt::skip]
+    fn application_rows(&self, observation: &Observation) -> Vec<Row> {
+        let is_snapshot_failing = observation.snapshot_error().is_some();
+        let backup_failures = lock(&self.backup_failures).count;
+        vec![
+            ("consensus.snapshot.failing", "", "1 if the latest attempt to save or export the state has failed.", gauge(is_snapshot_failing.into())),
+            ("consensus.snapshot.failures", "", "Failed attempts to save or export the state.", counter(observation.counters.snapshot_failures)),
+            ("consensus.backup.failures", "", "Failed backups.", counter(backup_failures)),
+        ]
     }
 
     /// Ends when the node stops or the registry is dropped.

@@ -367,6 +367,7 @@ fn start_runtime(
             config,
             subscribers,
             verification,
+            backup_failures: Default::default(),
         };
         Ok((running, connection))
     })

@@ -1,6 +1,7 @@
 //! The defaults, startup and backups of a node whose state is [on disk](crate::OnDisk).
 
 use std::cell::Cell;
+use std::fs::{self, File};
 use std::io::{self, Write};
 
 use quorumscope_core::executor::LogApplier as _;
@@ -29,6 +30,9 @@ const DEFAULT_SEGMENT_BYTES: u64 = 4 << 20;
 /// The log retained for peers, and the entries that wait for the database, as multiples of `snapshot_bytes`.
 const RETAINED_LOG_FACTOR: u64 = 3;
 const BACKLOG_FACTOR: u64 = 4;
+
+/// An empty file in the data directory. It shows that the database holds the remains of a restore, which the next may replace.
+const RESTORING_FILE: &str = "restoring";
 
 /// Rejects a Byzantine protocol, and fills in the defaults for a state on disk.
 pub(super) fn configure(config: &mut ReplicaConfig, machine_name: &str) -> Result<(), NodeError> {
@@ -77,9 +81,20 @@ pub(super) fn restore(config: &ReplicaConfig, state: UserMachine, backup: &Snaps
     let mut export = backup.data.reader().ok_or_else(|| NodeError::input("the backup is not in a file"))?;
     let meta = offline::restored_meta(config, &backup.meta);
     let mut machine = open_database(state, &StateDirs::prepare(&config.node.data, None)?);
+
+    let restoring = config.node.data.join(RESTORING_FILE);
+    let file_error = |error| StoreError::Io(format!("updating {}: {error}", restoring.display()));
+    if !restoring.exists() {
+        machine.check_unused();
+        offline::check_failure(&machine)?;
+        File::create(&restoring).map_err(file_error)?;
+        File::open(&config.node.data).and_then(|dir| dir.sync_all()).map_err(file_error)?;
+    }
+
     machine.restore_backup(&meta, &mut export);
     offline::check_failure(&machine)?;
-    offline::format(config, Some(Snapshot { meta, data: Blob::default() }))
+    offline::format(config, Some(Snapshot { meta, data: Blob::default() }))?;
+    Ok(fs::remove_file(&restoring).map_err(file_error)?)
 }
 
 /// Applies the rest of a retired node's history to its database, and writes a backup of the result.
@@ -94,10 +109,7 @@ pub(super) fn retire(
     machine.recover(marker, salvage.last.index);
     offline::replay(&mut machine, salvage)?;
     machine.end_batch();
-    let Some(state) = machine.pin() else {
-        return Err(NodeError::StateMachine(machine.failure().unwrap_or_default().into()));
-    };
-    write(state)
+    write(machine.pin().map_err(NodeError::StateMachine)?)
 }
 
 /// Streams a state into a backup file, and commits the file.

@@ -10,6 +10,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 use super::error::Rejection;
 use super::handle::{Connection, Handle, RETRY_DELAY};
 use crate::net::peers::Peers;
+use crate::os::lock;
 use crate::runtime::health::Checks;
 use crate::runtime::observed::{Counters, Observation, ReplicaReading};
 
@@ -34,6 +35,11 @@ pub struct Status {
     pub applied_index: LogIndex,
     /// The index of the last snapshot, or 0 if there is none.
     pub snapshot_index: LogIndex,
+    /// Why the latest attempt to save the state has failed, or to export it for a peer. The node keeps serving and tries
+    /// again, but its log grows meanwhile.
+    pub snapshot_error: Option<String>,
+    /// Why the latest [backup](Handle::backup) on this node has failed.
+    pub backup_error: Option<String>,
     /// The voting members.
     pub voters: Vec<NodeId>,
     /// The members that are catching up before they become voters.
@@ -216,6 +222,8 @@ impl Connection {
             commit_index: observation.status.commit,
             applied_index: observation.status.applied,
             snapshot_index: observation.snapshot_index,
+            snapshot_error: observation.snapshot_error().map(String::from),
+            backup_error: lock(&self.backup_failures).last_error.clone(),
             peers: peers.collect(),
             threat_level: observation.threat(),
             // A lasting stall is more informative than a momentary one, so it takes precedence.

@@ -5,6 +5,7 @@ mod checkpoints;
 mod damage;
 mod divergence;
 mod encoding;
+mod failed_saves;
 mod failures;
 mod in_code;
 mod operations;

@@ -144,15 +144,27 @@ impl Administrator<'_> {
     }
 
     /// Requests snapshots until one includes the entry at `index`. A Byzantine replica must first reach a checkpoint.
+    ///
+    /// Returns [`AdminError::Rejected`] if an attempt fails to save a state that includes the entry.
     pub async fn snapshot_through(&self, index: LogIndex) -> Result<Observation, AdminError> {
+        let earlier_failures = self.observe().await?.counters.snapshot_failures;
         loop {
             let before = self.observe().await?;
             if before.snapshot_index >= index {
                 return Ok(before);
             }
+            if before.counters.snapshot_failures > earlier_failures
+                && let Some(failure) = &before.snapshot_failure
+                && failure.index >= index
+            {
+                return Err(AdminError::Rejected(failure.reason.clone()));
+            }
             self.replica.take_snapshot().await;
-            let newer_snapshot = self.wait_until(|observation| observation.snapshot_index > before.snapshot_index);
-            if let Ok(Err(error)) = timeout(SNAPSHOT_RETRY_INTERVAL, newer_snapshot).await {
+            let attempt = self.wait_until(|observation| {
+                observation.snapshot_index > before.snapshot_index
+                    || observation.counters.snapshot_failures > before.counters.snapshot_failures
+            });
+            if let Ok(Err(error)) = timeout(SNAPSHOT_RETRY_INTERVAL, attempt).await {
                 return Err(error);
             }
         }

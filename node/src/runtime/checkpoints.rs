@@ -20,6 +20,7 @@ use crate::storage::writer::stage_checkpoint;
 #[derive(Debug)]
 enum CheckpointOutcome {
     Built(TakenSnapshot),
+    Skipped { index: LogIndex, reason: String },
     Staged { started_at: MonoTime, snapshot: Arc<Snapshot>, fits_on_disk: bool },
 }
 
@@ -50,7 +51,12 @@ impl<P: NativeProtocol> Replica<P> {
         for (state, is_final) in std::mem::take(&mut self.executor.outbox().checkpoints) {
             let blank = self.executor.machine().blank();
             let disk = if is_final { Some(self.disk.clone()) } else { None };
-            let work = move || build_checkpoint(state, blank, disk.as_ref()).map(CheckpointOutcome::Built);
+            let index = state.index();
+            let work = move || match build_checkpoint(state, blank, disk.as_ref()) {
+                // The next epoch starts from the final checkpoint, so the replica cannot continue without that one.
+                Err(StopReason::StateMachine(reason)) if !is_final => Ok(CheckpointOutcome::Skipped { index, reason }),
+                result => result.map(CheckpointOutcome::Built),
+            };
             self.spawn_checkpoint_work(Box::new(work));
         }
         for snapshot in std::mem::take(&mut self.executor.outbox().staging) {
@@ -82,7 +88,12 @@ impl<P: NativeProtocol> Replica<P> {
                     self.state.checkpoints.latest_bytes = checkpoint.data.len() as u64;
                     self.state.checkpoints.latest_index = checkpoint.index;
                     self.disk.set_checkpoint_bytes(self.state.checkpoints.latest_bytes);
+                    self.state.snapshot_failure = None;
                     self.executor.on_snapshot_made(checkpoint);
+                }
+                Ok(CheckpointOutcome::Skipped { index, reason }) => {
+                    self.on_snapshot_failed(now, index, reason);
+                    self.executor.on_snapshot_made(TakenSnapshot::skipped(index));
                 }
                 Ok(CheckpointOutcome::Staged { started_at, snapshot, fits_on_disk }) => {
                     self.state.is_snapshotting = false;

@@ -37,13 +37,18 @@ impl<P: NativeProtocol> NodeHost<'_, P> {
     fn context(&self, now: MonoTime, is_draining: bool) -> Context<'_> {
         let stored_snapshot = self.executor.snapshot();
         let checkpoints = &self.state.checkpoints;
+        let index = stored_snapshot.map_or(LogIndex::ZERO, |snapshot| snapshot.meta.index);
+        // A checkpoint may be much newer than the stored snapshot.
+        let state_bytes = match checkpoints.latest_bytes {
+            0 => stored_snapshot.map_or(0, |snapshot| snapshot.data.len() as u64),
+            bytes => bytes,
+        };
+        // The log is in memory too, so it counts towards the state's quota while no snapshot compacts it.
+        let is_failing = self.state.snapshot_failure.is_some();
+        let uncompacted_bytes = if is_failing { self.executor.log().bytes_after(index) } else { 0 };
         let snapshots = SnapshotState {
-            index: stored_snapshot.map_or(LogIndex::ZERO, |snapshot| snapshot.meta.index),
-            // A checkpoint may be much newer than the stored snapshot.
-            bytes: match checkpoints.latest_bytes {
-                0 => stored_snapshot.map_or(0, |snapshot| snapshot.data.len() as u64),
-                bytes => bytes,
-            },
+            index,
+            bytes: state_bytes + uncompacted_bytes,
             is_busy: self.state.is_snapshotting || self.state.unconfirmed_snapshot.is_some(),
             finished: self.state.snapshot_finished_at,
             oversized: if checkpoints.is_too_large { Some(checkpoints.latest_index) } else { None },

@@ -22,7 +22,7 @@ const CONFIRMATION_TIMEOUT: TimeDelta = TimeDelta::from_secs(3);
 /// How long an export is kept without a transfer, for a peer that restarts.
 const UNUSED_TIMEOUT: TimeDelta = TimeDelta::from_secs(5);
 
-/// The pause after the file could not be written.
+/// The pause after a failed export.
 const RETRY_DELAY: TimeDelta = TimeDelta::from_secs(30);
 
 /// The settings of a replica whose state is on disk.
@@ -41,6 +41,8 @@ pub(super) struct Exports {
     stage: ExportStage,
     /// When a transfer last used the offered export.
     last_used: MonoTime,
+    /// Why the last export has failed, while a peer still needs one.
+    pub(super) error: Option<String>,
 }
 
 #[derive(Debug)]
@@ -72,7 +74,7 @@ impl<P: NativeProtocol> Replica<P> {
         self.executor.set_backlog_limit(options.backlog_bytes);
         self.driver.limit_retained_log(options.retained_log_bytes);
         let stage = ExportStage::Idle { not_before: MonoTime(0) };
-        self.state.exports = Some(Exports { transfers, stage, last_used: MonoTime(0) });
+        self.state.exports = Some(Exports { transfers, stage, last_used: MonoTime(0), error: None });
     }
 
     /// Advances the export by one stage. Called during periodic maintenance.
@@ -95,21 +97,23 @@ impl<P: NativeProtocol> Replica<P> {
             ExportStage::Idle { not_before } if is_requested && now >= *not_before => {
                 lock(&exports.transfers.offer).has_failed = false;
                 exports.stage = ExportStage::Pinning;
-                self.with_machine(|machine, _| machine.get::<DiskMachine>()?.pin(), Self::on_pinned);
+                self.with_machine(|machine, _| machine.get::<DiskMachine>().map(DiskMachine::pin), Self::on_pinned);
             }
+            ExportStage::Idle { not_before } if now > *not_before + UNUSED_TIMEOUT => exports.error = None,
             ExportStage::Idle { .. } | ExportStage::Pinning => {}
             ExportStage::Writing(result_receiver) => match result_receiver.try_recv() {
                 Ok(Ok(export)) => {
                     tracing::info!(index = export.meta.index.0, bytes = export.data.len(), "exported the state");
+                    exports.error = None;
                     exports.stage =
                         ExportStage::Confirming { export: export.into(), deadline: now + CONFIRMATION_TIMEOUT };
                 }
                 Ok(Err(ExportError::File(error))) => {
-                    tracing::error!(%error, "cannot export the state for a peer; the disk needs space for a copy");
-                    lock(&exports.transfers.offer).has_failed = true;
-                    exports.stage = ExportStage::Idle { not_before: now + RETRY_DELAY };
+                    self.on_export_failed(format!(
+                        "the export cannot be written: {error}; the disk needs space for a copy"
+                    ));
                 }
-                Ok(Err(ExportError::Application(reason))) => self.halt(StopReason::StateMachine(reason)),
+                Ok(Err(ExportError::Application(reason))) => self.on_export_failed(reason),
                 Err(_) => {}
             },
             ExportStage::Confirming { export, deadline } => {
@@ -131,11 +135,25 @@ impl<P: NativeProtocol> Replica<P> {
         }
     }
 
+    /// Pauses the exports. The node's own data is intact, so it keeps running.
+    fn on_export_failed(&mut self, reason: String) {
+        let Some(exports) = &mut self.state.exports else { return };
+        tracing::error!(reason, "cannot export the state for a peer");
+        self.monitor.counters.snapshot_failures += 1;
+        lock(&exports.transfers.offer).has_failed = true;
+        exports.stage = ExportStage::Idle { not_before: self.clock.now().mono + RETRY_DELAY };
+        exports.error = Some(reason);
+    }
+
     /// Starts to write the state. If it cannot be sent, the protocol's next request pins a later one.
-    fn on_pinned(&mut self, state: Option<PinnedState>) {
+    fn on_pinned(&mut self, state: Option<Result<PinnedState, String>>) {
         let Some(exports) = &mut self.state.exports else { return };
         exports.stage = ExportStage::Idle { not_before: MonoTime(0) };
-        let Some(state) = state else { return };
+        let state = match state {
+            Some(Ok(state)) => state,
+            Some(Err(reason)) => return self.on_export_failed(reason),
+            None => return,
+        };
         let index = state.applied.index;
         let Some(meta) = self.executor.committed_meta(index) else { return };
         if !self.executor.protocol().may_export(index) {

@@ -21,6 +21,7 @@ mod driver;
 mod error;
 mod event_loop;
 pub mod exports;
+pub mod failed_snapshots;
 pub mod groups;
 pub mod handle;
 pub mod health;

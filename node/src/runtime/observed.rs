@@ -10,6 +10,7 @@ use quorumscope_core::protocols::hybrid::threat::Level;
 use quorumscope_core::record::{Detail, NodeStatus, Role};
 use quorumscope_core::types::{LogIndex, NodeId};
 
+use super::failed_snapshots::SnapshotFailure;
 use crate::storage::disk::Disk;
 
 /// A point-in-time view of a node's state.
@@ -28,6 +29,10 @@ pub struct Observation {
     pub snapshot_index: LogIndex,
     /// The size of the latest snapshot's data in bytes.
     pub snapshot_bytes: u64,
+    /// The failure of the latest attempt to take a snapshot, if it has failed.
+    pub snapshot_failure: Option<SnapshotFailure>,
+    /// Why a state on disk cannot be exported for a peer that needs it.
+    pub export_error: Option<String>,
     /// The number of pending client requests.
     pub pending: u64,
     /// How long the oldest pending write has been waiting for the disk.
@@ -55,6 +60,14 @@ pub struct Observation {
 }
 
 impl Observation {
+    /// Why the node cannot save its state, or export it for a peer.
+    pub fn snapshot_error(&self) -> Option<&str> {
+        match &self.snapshot_failure {
+            Some(failure) => Some(&failure.reason),
+            None => self.export_error.as_deref(),
+        }
+    }
+
     /// On a leader, the highest index known to be replicated on `peer`.
     pub fn matched_by(&self, peer: NodeId) -> Option<LogIndex> {
         self.status.progress.iter().find(|progress| progress.node == peer).map(|progress| progress.matched)
@@ -116,6 +129,8 @@ pub struct Counters {
     pub forged: u64,
     /// Snapshots created or received.
     pub snapshots: u64,
+    /// Failed attempts to save the state, or to export it for a peer.
+    pub snapshot_failures: u64,
     /// Mode switches of the hybrid protocol.
     pub switches: u64,
 }

@@ -24,6 +24,7 @@ use super::byzantine::ByzantineState;
 use super::callers::Callers;
 use super::checkpoints::CheckpointState;
 use super::exports::Exports;
+use super::failed_snapshots::SnapshotFailure;
 use super::machine_thread::AttachedThread;
 use super::monitor::Monitor;
 use super::operator::ForwardedRequests;
@@ -42,8 +43,13 @@ use crate::storage::router::Lane;
 use crate::storage::store::{Store, StoreError};
 use crate::storage::writer::{WriteProgress, Writer, make_snapshot};
 
-/// The result of building a snapshot, with the time it was requested. `Ok(None)` means not enough disk space.
-type SnapshotResult = Result<Option<(MonoTime, TakenSnapshot)>, StopReason>;
+/// The outcome of a background thread that builds a snapshot.
+struct SnapshotResult {
+    started_at: MonoTime,
+    index: LogIndex,
+    /// `Ok(None)` means not enough disk space.
+    snapshot: Result<Option<TakenSnapshot>, StopReason>,
+}
 
 /// The settings of one replica. `C` is the protocol's configuration.
 pub(super) struct ReplicaSettings<C> {
@@ -135,6 +141,8 @@ pub(super) struct ReplicaState {
     pub(super) verification: Option<watch::Sender<Verification>>,
     /// When the last attempt to build or stage a snapshot ended.
     pub(super) snapshot_finished_at: Option<MonoTime>,
+    /// Set from a failed snapshot or checkpoint until the next successful one.
+    pub(super) snapshot_failure: Option<SnapshotFailure>,
     pub(super) checkpoints: CheckpointState,
     /// Only set if the state is on disk.
     pub(super) exports: Option<Exports>,
@@ -374,16 +382,21 @@ impl<P: NativeProtocol> Replica<P> {
         }
     }
 
-    fn on_snapshot_built(&mut self, result: SnapshotResult) {
+    fn on_snapshot_built(&mut self, SnapshotResult { started_at, index, snapshot }: SnapshotResult) {
+        let now = self.clock.now().mono;
         self.state.is_snapshotting = false;
-        self.state.snapshot_finished_at = Some(self.clock.now().mono);
-        match result {
-            Ok(None) => self.executor.retry_snapshot(),
-            Ok(Some((started_at, snapshot))) => {
-                let interval = (started_at, self.clock.now().mono);
-                self.monitor.on_snapshot_created(interval, snapshot.index, snapshot.data.len() as u64);
+        self.state.snapshot_finished_at = Some(now);
+        match snapshot {
+            Ok(None) => {
+                self.state.snapshot_failure = None;
+                self.executor.retry_snapshot();
+            }
+            Ok(Some(snapshot)) => {
+                self.monitor.on_snapshot_created((started_at, now), snapshot.index, snapshot.data.len() as u64);
+                self.state.snapshot_failure = None;
                 self.state.unconfirmed_snapshot = Some(snapshot);
             }
+            Err(StopReason::StateMachine(reason)) => self.on_snapshot_failed(now, index, reason),
             Err(reason) => self.halt(reason),
         }
     }
@@ -437,11 +450,8 @@ impl<P: NativeProtocol> Replica<P> {
             let disk = self.disk.clone();
             let blank = self.executor.machine().blank();
             tokio::task::spawn_blocking(move || {
-                let result = match make_snapshot(state, blank, &disk) {
-                    Ok(Some(snapshot)) => Ok(Some((now, snapshot))),
-                    Ok(None) => Ok(None),
-                    Err(reason) => Err(reason),
-                };
+                let index = state.index();
+                let result = SnapshotResult { started_at: now, index, snapshot: make_snapshot(state, blank, &disk) };
                 // The node may have stopped by now.
                 drop(sender.send(result));
                 wakeup.notify_one();

@@ -44,7 +44,7 @@ impl<P: NativeProtocol> Replica<P> {
             Control::FireTimer | Control::TakeSnapshot | Control::Operate(..) | Control::ChangeMembers(..)
                 if self.state.is_paused => {}
             Control::FireTimer => self.executor.on_timeout_request(),
-            Control::TakeSnapshot => self.executor.on_snapshot_request(),
+            Control::TakeSnapshot => self.on_snapshot_request(now),
             Control::Operate(Some(peer), request, caller) => self.forward_operator_request(peer, request, caller),
             Control::Operate(None, request, caller) => drop(caller.send(self.serve_operator_request(now, request))),
             Control::ChangeMembers(change, response) => drop(response.send(self.executor.on_change_request(change))),
@@ -66,6 +66,7 @@ impl<P: NativeProtocol> Replica<P> {
         self.share_keys(now);
         self.expire_receipts();
         self.poll_exports(now);
+        self.retry_failed_snapshot(now);
         if let Some(image) = &self.state.cached_image
             && image.created_at + image_lifetime(image.encoded.get()) < now
         {
@@ -98,6 +99,8 @@ impl<P: NativeProtocol> Replica<P> {
             members: self.members().clone(),
             snapshot_index: snapshot.map_or(LogIndex::ZERO, |snapshot| snapshot.meta.index),
             snapshot_bytes: snapshot.map_or(0, |snapshot| snapshot.data.len() as u64),
+            snapshot_failure: self.state.snapshot_failure.clone(),
+            export_error: self.state.exports.as_ref().and_then(|exports| exports.error.clone()),
             pending: self.driver.pending() as u64,
             disk_wait: self.writer.oldest_wait(now),
             full_peers: disk_pressure.full_peers(),

@@ -203,7 +203,7 @@ impl<H> SharedQueue<H> {
     }
 }
 
-/// Builds a snapshot and stages its file. Blocks, so call it on a background thread. An error is fatal to the node.
+/// Builds a snapshot and stages its file. Blocks, so call it on a background thread.
 ///
 /// Returns `None` if the file does not fit. The caller then retries with a newer state, which deletes may have shrunk.
 pub(crate) fn make_snapshot<M: LogApplier>(

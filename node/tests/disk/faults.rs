@@ -6,7 +6,7 @@ use std::time::Duration;
 use futures_util::future::try_join_all;
 use quorumscope_node::ProtocolKind::{self, HotStuff, Hybrid, Paxos, Pbft, Raft};
 use quorumscope_node::testing::TestCluster;
-use quorumscope_node::{Handle, Node, NodeId, OnDisk, Update};
+use quorumscope_node::{ClusterPlan, Config, Handle, Node, NodeId, OnDisk, Update};
 
 use super::ledger::{Contents, EXPIRING_ROW, Ledger, MIGRATION_ROW, SimDisk, ledger};
 
@@ -313,8 +313,10 @@ async fn backup_and_survivor_restore_all_rows() {
     let backup = dir.path().join("backup");
     let cluster = start_cluster(Raft, 1).await;
     append_and_compact(&cluster, 0, &[0]).await;
-    SimDisk::of_node(cluster.config(0)).state().failing_method = "export";
-    assert_mentions(cluster.node(0).backup(&backup).await.unwrap_err(), "export is broken");
+    for method in ["snapshot", "export"] {
+        SimDisk::of_node(cluster.config(0)).state().failing_method = method;
+        assert_mentions(cluster.node(0).backup(&backup).await.unwrap_err(), &format!("{method} is broken"));
+    }
     SimDisk::of_node(cluster.config(0)).state().failing_method = "";
     cluster.node(0).backup(&backup).await.unwrap();
 
@@ -331,6 +333,59 @@ async fn backup_and_survivor_restore_all_rows() {
     let joining = cluster.start_new_node().await.unwrap();
     cluster.change_voters(&[joining], &[]).await.unwrap();
     assert_rows(&cluster, 130).await;
+}
+
+#[tokio::test]
+async fn failed_restore_is_repeated() {
+    let dir = tempfile::tempdir().unwrap();
+    let backup = dir.path().join("backup");
+    let cluster = start_cluster(Raft, 1).await;
+    append_rows(cluster.node(0), 0..3).await;
+    let name = cluster.node(0).backup(&backup).await.unwrap().name;
+    let plan = ClusterPlan { backup: Some(name), nodes: 1, ..ClusterPlan::default() };
+    let mut config = Config::generate(dir.path().join("new"), &plan).unwrap().remove(0);
+    config.node.listen_peer.set_port(0);
+    config.node.segment_bytes = Some(1 << 20);
+    let disk = SimDisk::of_node(&config);
+
+    // Data from elsewhere is never replaced, not even by a second call.
+    disk.state().committed.rows.push(7);
+    for _ in 0..2 {
+        assert_mentions(Node::restore(&config, ledger::<1>, &backup).unwrap_err(), "did not come from this node's log");
+    }
+    disk.state().committed.rows.clear();
+
+    for method in ["install", "commit", "sync"] {
+        disk.state().failing_method = method;
+        assert_mentions(Node::restore(&config, ledger::<1>, &backup).unwrap_err(), &format!("{method} is broken"));
+    }
+    disk.state().failing_method = "";
+    Node::restore(&config, ledger::<1>, &backup).unwrap();
+    let node = Node::start(config, ledger::<1>).await.unwrap();
+    assert_eq!(node.read(|ledger| ledger.rows.len()).await, Ok(3));
+}
+
+#[tokio::test]
+async fn failed_export_keeps_sender_running() {
+    for (protocol, method) in [(Raft, "export"), (Paxos, "snapshot")] {
+        let mut cluster = start_with_lagging_node(protocol).await;
+        for node in 0..2 {
+            SimDisk::of_node(cluster.config(node)).state().failing_method = method;
+        }
+        cluster.restart(2).await.unwrap();
+        let first_error = async {
+            loop {
+                for node in 0..2 {
+                    if let Some(error) = cluster.node(node).status().await.unwrap().snapshot_error {
+                        return error;
+                    }
+                }
+                tokio::time::sleep(Duration::from_millis(20)).await;
+            }
+        };
+        assert_mentions(with_timeout(first_error).await, &format!("{method} is broken"));
+        append_rows(cluster.node(0), 120..121).await;
+    }
 }
 
 #[tokio::test]

@@ -128,6 +128,7 @@ impl<const VERSION: u32> DiskStateMachine for Ledger<VERSION> {
     }
 
     fn snapshot(&self) -> DiskResult<Self::Snapshot> {
+        self.disk.intercept_call("snapshot")?;
         Ok((self.disk.clone(), self.disk.state().committed.clone()))
     }
 

@@ -202,20 +202,22 @@ impl Snapshots {
         is_due && sequence >= stable_sequence && self.get(sequence).is_none()
     }
 
-    /// Builds a checkpoint from the executor's snapshot, unless the snapshot is obsolete. The checkpoint at the `end`
-    /// of an epoch contains the next epoch's membership.
+    /// Builds a checkpoint from the executor's snapshot, unless the snapshot is skipped or obsolete. The checkpoint at the
+    /// `end` of an epoch contains the next epoch's membership.
     pub fn finish_snapshot<H>(
         &mut self,
         kernel: &Kernel<H>,
         stable_sequence: Sequence,
         end: Option<(Sequence, &Membership)>,
-        TakenSnapshot { index, digest, data }: TakenSnapshot,
+        taken: TakenSnapshot,
     ) -> Option<CheckpointState> {
+        let is_skipped = taken.is_skipped();
+        let TakenSnapshot { index, digest, data } = taken;
         if let Some(transfer) = &mut self.transfer {
             transfer.set_local_tree(data.tree().unwrap_or_default());
         }
         let Execution { sequence, hash, .. } = self.taking.take_if(|taking| taking.last == index)?;
-        if sequence < stable_sequence || self.get(sequence).is_some() {
+        if is_skipped || sequence < stable_sequence || self.get(sequence).is_some() {
             return None;
         }
 

@@ -133,6 +133,7 @@ impl<S: RawStateMachine> LogApplier for Sessions<S> {
     }
 
     fn stream(&self) -> (Digest, Stream<'_>) {
+        self.machine().prepare_stream();
         (self.snapshot_digest(), Box::new(|out| self.write_snapshot(out)))
     }
 

@@ -76,6 +76,10 @@ pub trait RawStateMachine: Sized {
         stream::put(out, &self.snapshot());
     }
 
+    /// Does the part of [`RawStateMachine::write_snapshot`] that may [fail](RawStateMachine::failure), so that no file
+    /// receives an incomplete snapshot.
+    fn prepare_stream(&self) {}
+
     /// Returns a copy that is used only to compute the digest and the snapshot, or `None` if copying is expensive.
     fn freeze(&self) -> Option<Self> {
         None

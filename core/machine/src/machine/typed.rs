@@ -178,7 +178,7 @@ impl Context {
     }
 }
 
-/// An error from saving or restoring a state. It stops the node.
+/// An error from saving or restoring a state.
 pub type SnapshotError = Box<dyn core::error::Error + Send + Sync>;
 
 /// Converts a state to a snapshot and back.
@@ -192,7 +192,7 @@ pub trait Snapshotter {
     /// Serializes the whole state.
     ///
     /// # Errors
-    /// An error stops the node before it compacts its log, so no data is lost.
+    /// After an error or a panic, the node keeps its log, reports the failure in its status, and tries again.
     fn save(&self) -> Result<Vec<u8>, SnapshotError>;
 
     /// Replaces the whole state with the output of [`save`](Self::save), which may come from another node.

@@ -4,7 +4,8 @@
 //! into the application are compiled for each type.
 //!
 //! Application code may panic or fail. The machine then records a [failure](RawStateMachine::failure) and ignores all
-//! further input, and the executor stops the node.
+//! further input, and the executor stops the node. A failure to save a [frozen](RawStateMachine::freeze) state belongs to
+//! the copy alone: the live state is intact, and the node keeps its log.
 //!
 //! `agreement` explains how a version is activated and how divergence is detected.
 
@@ -21,7 +22,7 @@ mod tests;
 use core::any::Any;
 use core::fmt;
 use core::panic::AssertUnwindSafe;
-use std::sync::{Arc, OnceLock};
+use std::sync::OnceLock;
 
 pub use agreement::{Agreement, Announcement, Control, Hashes, ReplicaInfo, Scope};
 use bytes::Bytes;
@@ -101,8 +102,7 @@ pub struct UserMachine {
     /// Whether there are results that the supervisor's record does not cover.
     has_unrecorded_results: bool,
     next_expiry: Option<WallTime>,
-    /// Shared with frozen copies, so that a failure on the snapshot thread stops the node too.
-    failure: Arc<OnceLock<String>>,
+    failure: OnceLock<String>,
     observer: Option<Observer>,
     /// Why this instance last skipped a command.
     skip_error: Option<EncodingError>,
@@ -146,7 +146,7 @@ impl UserMachine {
             has_unpublished_changes: false,
             has_unrecorded_results: false,
             next_expiry: None,
-            failure: Arc::default(),
+            failure: OnceLock::new(),
             observer: None,
             skip_error: None,
         }
@@ -164,7 +164,20 @@ impl UserMachine {
     #[must_use]
     pub fn fingerprint(&self) -> Option<Fingerprint> {
         let version = self.agreement.version?;
-        self.inspect_state("hashing the state", |state| state.fingerprint(version))?
+        let state = self.state.as_deref()?;
+        if self.failure().is_some() {
+            return None;
+        }
+        match run_isolated("hashing the state", || state.fingerprint(version)) {
+            Ok(fingerprint) => fingerprint,
+            // A Byzantine replica whose conversion fails would be outvoted by old binaries, so it names the cause.
+            Err(reason) if self.agreement.is_byzantine && version != state.version() => {
+                self.fail(reason);
+                None
+            }
+            // The next snapshot reports the cause. Until then, the replicas still compare their outputs.
+            Err(_) => None,
+        }
     }
 
     /// Reports every later change to `observer`.
@@ -327,14 +340,20 @@ impl UserMachine {
         }
     }
 
-    /// Serializes the state. After a failure the result is empty, and the node stops before it uses it.
+    /// Serializes the state. After a failure the result is empty, and nothing uses it.
     fn save(&self) -> Bytes {
-        if self.state.is_none() {
+        self.save_guarded(&self.failure)
+    }
+
+    /// Like [`Self::save`], but records an error or a panic in `failure`.
+    fn save_guarded(&self, failure: &OnceLock<String>) -> Bytes {
+        let Some(state) = self.state.as_deref() else {
             return self.snapshot_cache.get().cloned().unwrap_or_default();
-        }
+        };
         // Until a version is active, every node still has its initial state.
         let Some(version) = self.version() else { return Bytes::new() };
-        self.inspect_state("saving a snapshot", |state| self.save_in_version(state, version)).unwrap_or_default().into()
+        let saved = run_guarded(failure, format_args!("saving a snapshot"), || self.save_in_version(state, version));
+        saved.unwrap_or_default().into()
     }
 
     fn save_in_version(&self, state: &dyn DynStateMachine, version: u32) -> Result<Vec<u8>, String> {
@@ -356,7 +375,7 @@ fn run_guarded<T>(
     if failure.get().is_some() {
         return None;
     }
-    // The state is never used again after a panic.
+    // A state is used again only if the panic came from a call that does not change it.
     let reason = match std::panic::catch_unwind(AssertUnwindSafe(call)) {
         Ok(Ok(value)) => return Some(value),
         Ok(Err(reason)) => reason,
@@ -367,6 +386,13 @@ fn run_guarded<T>(
     };
     failure.get_or_init(|| reason);
     None
+}
+
+/// Runs application code whose error or panic does not stop the node.
+fn run_isolated<T>(action: &str, call: impl FnOnce() -> Result<T, String>) -> Result<T, String> {
+    let failure = OnceLock::new();
+    let value = run_guarded(&failure, format_args!("{action}"), call);
+    value.ok_or_else(|| failure.into_inner().unwrap_or_default())
 }
 
 fn panic_message(panic: &(dyn Any + Send)) -> &str {
@@ -417,6 +443,10 @@ impl RawStateMachine for UserMachine {
 
     fn snapshot(&self) -> Bytes {
         [&self.agreement_bytes(), &*self.save()].concat().into()
+    }
+
+    fn prepare_stream(&self) {
+        self.snapshot_cache.get_or_init(|| self.save());
     }
 
     fn write_snapshot(&self, out: Sink<'_>) {
@@ -484,15 +514,18 @@ impl RawStateMachine for UserMachine {
 
     /// Returns a frozen copy of the whole state, because any command may touch all of it.
     fn project(&self, _ranges: &[u64]) -> Self {
-        let state = self.inspect_state("freezing the state", |state| Ok(state.freeze())).flatten();
-        let snapshot_cache = if state.is_some() { OnceLock::new() } else { OnceLock::from(self.save()) };
+        let failure = self.failure.clone();
+        let freeze = || Ok(self.state.as_deref().and_then(DynStateMachine::freeze));
+        let state = run_guarded(&failure, format_args!("freezing the state"), freeze).flatten();
+        let snapshot_cache =
+            if state.is_some() { OnceLock::new() } else { OnceLock::from(self.save_guarded(&failure)) };
         Self {
             state,
             snapshot_cache,
             agreement: self.agreement.clone(),
             is_signed: self.is_signed,
             next_expiry: self.next_expiry,
-            failure: Arc::clone(&self.failure),
+            failure,
             ..Self::placeholder()
         }
     }

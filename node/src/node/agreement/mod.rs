@@ -271,7 +271,7 @@ impl Connection {
         while *self.replica.applied.borrow() < target {
             self.apply_internal(Command::barrier()).await;
         }
-        // This fails only if the node has stopped.
+        // If the state cannot be saved, the replica tries again by itself.
         drop(self.administrator(None).snapshot_through(target).await);
     }
 }

@@ -289,7 +289,6 @@ async fn blocked_hook_does_not_block_node() {
     assert_eq!(applied.unwrap().output, 2);
 }
 
-/// The event loop sees only the summary of the live state, which is idle here.
 #[tokio::test]
 async fn failed_save_of_frozen_copy_keeps_log() {
     #[derive(Default)]
@@ -323,8 +322,8 @@ async fn failed_save_of_frozen_copy_keeps_log() {
 
     let mut cluster = TestCluster::start(ProtocolKind::Raft, 1, FailingCopy::default).await.unwrap();
     cluster.node(0).propose(()).await.unwrap();
-    cluster.node(0).connection.replica.take_snapshot().await;
-    assert!(cluster.node(0).stopped().await.contains("a bug in the copy"));
+    assert!(cluster.node(0).take_snapshot().await.unwrap_err().to_string().contains("a bug in the copy"));
+    cluster.node(0).propose(()).await.unwrap();
     cluster.restart(0).await.unwrap();
-    assert_eq!(cluster.node(0).read(|state| state.count).await, Ok(1));
+    assert_eq!(cluster.node(0).read(|state| state.count).await, Ok(2));
 }

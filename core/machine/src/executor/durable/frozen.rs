@@ -65,6 +65,11 @@ impl<M: LogApplier> FrozenState<M> {
         Self { index, source }
     }
 
+    /// The last entry in the state.
+    pub fn index(&self) -> LogIndex {
+        self.index
+    }
+
     /// Makes the snapshot in memory, in time proportional to the state, or to the changes if the state is a tree.
     ///
     /// `initial_state` is the state before the first entry. It is used only if the machine allows replay.
@@ -116,6 +121,7 @@ impl<M: LogApplier> FrozenState<M> {
         };
 
         let (digest, stream) = machine.stream();
+        check_failure(&machine)?;
         let result = write(self.index, digest, stream);
         check_failure(&machine)?;
         Ok(result)

@@ -18,13 +18,14 @@ struct ErrorDetail {
     /// A path such as `.jobs[3].worker`, or empty for the whole value.
     path: String,
     reason: String,
+    is_unordered: bool,
 }
 
 impl EncodingError {
     #[cold]
     pub(crate) fn new(reason: impl fmt::Display) -> Self {
         let reason = reason.to_string().chars().take(MAX_REASON_CHARS).collect();
-        Self(Box::new(ErrorDetail { path: String::new(), reason }))
+        Self(Box::new(ErrorDetail { path: String::new(), reason, is_unordered: false }))
     }
 
     pub(super) fn malformed() -> Self {
@@ -36,10 +37,16 @@ impl EncodingError {
     }
 
     pub(super) fn unordered() -> Self {
-        Self::new(
+        let mut error = Self::new(
             "a collection has no fixed order, but a Byzantine protocol needs equal bytes on all nodes; use a `BTreeMap` \
              or `BTreeSet` instead of a `HashMap` or `HashSet`",
-        )
+        );
+        error.0.is_unordered = true;
+        error
+    }
+
+    pub(in crate::machine) fn is_unordered(&self) -> bool {
+        self.0.is_unordered
     }
 
     pub(super) fn into_path(self) -> String {

@@ -31,8 +31,8 @@ pub struct Position {
 /// [`StateMachine`], all changes must be deterministic. Nothing else may change the data.
 ///
 /// # Errors
-/// An error or a panic in any method stops the node. An open transaction is then dropped without a commit. To reject a
-/// command, return an [`Output`](Self::Output) that says so.
+/// An error or a panic stops the node, except in [`snapshot`](Self::snapshot) and [`export`](Self::export). An open
+/// transaction is then dropped without a commit. To reject a command, return an [`Output`](Self::Output) that says so.
 pub trait DiskStateMachine: Send + Sized + 'static {
     /// See [`StateMachine::Command`].
     type Command: Serialize + DeserializeOwned;

@@ -3,11 +3,13 @@
 //! The checks in the log verify a replay only up to the last of them. For the entries after it, a node keeps a
 //! [`ReplayRecord`] of its own latest results.
 
+use std::sync::OnceLock;
+
 use quorumscope_base::types::{LogIndex, NodeId, WallTime};
 use serde::{Deserialize, Serialize};
 
 use super::agreement::{Agreement, Control, Hashes, Scope, Verdict};
-use super::{StateChange, UserMachine};
+use super::{StateChange, UserMachine, run_isolated};
 use crate::machine::RawStateMachine as _;
 use crate::machine::fingerprint::{Fingerprint, combine_hashes, hash_unordered};
 use crate::machine::typed::Context;
@@ -92,8 +94,11 @@ impl UserMachine {
 
     /// Fails a signed machine whose state has no fixed order. This includes the fields of a version that is not active yet.
     fn reject_hash_tables(&self) {
-        if self.is_signed {
-            self.inspect_state("saving the state", |state| state.save_deterministic(state.version()));
+        if self.is_signed
+            && let Some(state) = self.state.as_deref()
+            && let Ok(Some(reason)) = run_isolated("saving the state", || Ok(state.find_hash_table()))
+        {
+            self.fail(reason);
         }
     }
 
@@ -217,7 +222,8 @@ impl UserMachine {
         }
 
         if is_byzantine && scope == Scope::Format {
-            let snapshot = self.save();
+            // A state that cannot be saved has an empty snapshot on all replicas. The next checkpoint reports that.
+            let snapshot = self.save_guarded(&OnceLock::new());
             self.agreement.state_bytes = snapshot.len() as u64;
             hashes.common = combine_hashes(hashes.common, hash_unordered(&snapshot));
         }

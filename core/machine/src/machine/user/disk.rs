@@ -10,7 +10,6 @@
 use core::fmt;
 use std::io::{self, BufRead, Read as _, Write};
 use std::path::Path;
-use std::sync::OnceLock;
 
 use quorumscope_base::entry::EntryRef;
 use quorumscope_base::protocol::ApplyResult;
@@ -18,12 +17,15 @@ use quorumscope_base::snapshot::SnapshotMeta;
 use quorumscope_base::types::LogIndex;
 
 use super::position::{AppliedEntry, PositionWriter, StoredState};
-use super::{StateChange, UserMachine, run_guarded};
+use super::{StateChange, UserMachine, run_guarded, run_isolated};
 use crate::machine::RawStateMachine as _;
 use crate::machine::session::Sessions;
 use crate::machine::typed::{Database, DiskResult, ExportFn, SnapshotError};
 
 const WRONG_DATABASE_REMEDY: &str = "put this node's own database back, or replace the node through `change_voters`";
+
+const USED_DATABASE_ERROR: &str =
+    "the database has data that did not come from this node's log; start with an empty database";
 
 /// Two keys suffice to show that the application stores positions, and keeps those with other keys.
 const KEYS_TO_VERIFY: u8 = 2;
@@ -139,22 +141,34 @@ impl DiskMachine {
         Some(())
     }
 
-    /// Fills an unused database with an export of another cluster, as the state at `marker`.
+    /// Replaces the data with an export of another cluster, as the state at `marker`. The database must be
+    /// [unused](Self::check_unused), or hold the remains of an earlier call.
     pub fn restore_backup(&mut self, marker: &SnapshotMeta, export: &mut dyn BufRead) -> Option<()> {
-        self.check_unused()?;
-        self.install_from(marker, export)
+        self.install_from(marker, export)?;
+        // A backup without a version has no data, so nothing has replaced those remains.
+        let has_version = self.sessions.machine().version().is_some();
+        if has_version || self.with_database("opening", |database| database.is_empty())? {
+            return Some(());
+        }
+        self.fail(USED_DATABASE_ERROR)
     }
 
     /// Pins the state between two batches.
-    #[must_use]
-    pub fn pin(&self) -> Option<PinnedState> {
-        let version = self.sessions.machine().version();
-        let export_data = self.with_database("pinning a snapshot", |database| match version {
-            Some(version) => database.pin(version).map(Some),
-            None => Ok(None),
-        })?;
+    ///
+    /// # Errors
+    /// Describes the application's error or panic, which does not fail the machine, or the machine's earlier failure.
+    pub fn pin(&self) -> Result<PinnedState, String> {
+        let machine = self.sessions.machine();
+        if let Some(failure) = machine.failure() {
+            return Err(failure.into());
+        }
+        let database = machine.state.as_ref().and_then(|state| state.database()).ok_or(NOT_ON_DISK_ERROR)?;
+        let export_data = match machine.version() {
+            Some(version) => Some(run_export_step("pinning a snapshot", || database.pin(version))?),
+            None => None,
+        };
         let header = PositionWriter::default().next_position(self.applied, &self.sessions).value;
-        Some(PinnedState { applied: self.applied, header, export_data })
+        Ok(PinnedState { applied: self.applied, header, export_data })
     }
 
     /// Applies an entry, unless the database had it at startup. No client waits for the result of such an entry.
@@ -271,11 +285,12 @@ impl DiskMachine {
         ))
     }
 
-    fn check_unused(&self) -> Option<()> {
+    /// Fails the machine if the database has data or positions.
+    pub fn check_unused(&self) -> Option<()> {
         if self.stored_positions()?.is_empty() && self.with_database("opening", |database| database.is_empty())? {
             return Some(());
         }
-        self.fail("the database has data that did not come from this node's log; start with an empty database")
+        self.fail(USED_DATABASE_ERROR)
     }
 
     fn check_cluster(&self, stored: &StoredState) -> Option<()> {
@@ -329,25 +344,20 @@ impl PinnedState {
     /// # Errors
     /// Describes the failure of `out`, or the application's error or panic.
     pub fn export(self, out: &mut dyn Write) -> Result<(), String> {
-        let write = || -> DiskResult {
+        run_export_step("exporting a snapshot", || {
             out.write_all(&(self.header.len() as u64).to_le_bytes())?;
             out.write_all(&self.header)?;
             if let Some(export_data) = self.export_data {
                 export_data(out)?;
             }
             Ok(out.flush()?)
-        };
-
-        let action = "exporting a snapshot";
-        let failure = OnceLock::new();
-        run_guarded(&failure, format_args!("{action}"), || {
-            write().map_err(|error| describe_database_error(action, &error))
-        });
-        match failure.into_inner() {
-            Some(reason) => Err(reason),
-            None => Ok(()),
-        }
+        })
     }
+}
+
+/// Makes a call that only reads the database, so that its failure need not stop the node.
+fn run_export_step<T>(action: &str, call: impl FnOnce() -> DiskResult<T>) -> Result<T, String> {
+    run_isolated(action, || call().map_err(|error| format!("the database failed while {action}: {error}")))
 }
 
 fn read_header(export: &mut dyn BufRead) -> DiskResult<StoredState> {

@@ -27,6 +27,8 @@ pub(super) trait DynStateMachine: Any + Send {
     fn apply(&mut self, command: &[u8], context: &Context, is_signed: bool) -> Result<Execution, String>;
     fn save(&self, version: u32) -> Result<Vec<u8>, String>;
     fn save_deterministic(&self, version: u32) -> Result<Option<Vec<u8>>, String>;
+    /// Describes a collection without a fixed order. It ignores other errors, which a later command may repair.
+    fn find_hash_table(&self) -> Option<String>;
     fn restore(&mut self, version: u32, snapshot: &[u8]) -> Result<(), String>;
     fn fingerprint(&self, version: u32) -> Result<Option<Fingerprint>, String>;
     fn freeze(&self) -> Option<Box<dyn DynStateMachine>>;
@@ -93,6 +95,12 @@ impl<S: StateMachine> DynStateMachine for S {
         read_in_version(self, version, |state| state.save_deterministic())?.map_err(|error| describe_save_error(&error))
     }
 
+    fn find_hash_table(&self) -> Option<String> {
+        let error = Snapshotter::save_deterministic(self).err()?;
+        let is_unordered = error.downcast_ref::<EncodingError>()?.is_unordered();
+        if is_unordered { Some(describe_save_error(&error)) } else { None }
+    }
+
     fn restore(&mut self, version: u32, snapshot: &[u8]) -> Result<(), String> {
         let result = match previous_formats_for::<S>(version)? {
             Some(previous) => previous.restore(self, snapshot),
@@ -148,7 +156,7 @@ fn describe_output_error(error: OutputError, context: &Context) -> String {
 }
 
 fn describe_save_error(error: &SnapshotError) -> String {
-    format!("the state cannot be saved: {error}; correct its serialization and restart")
+    format!("the state cannot be saved: {error}; remove that value with a command, or correct its serialization")
 }
 
 /// Calls `read` with the state as `version` represents it.

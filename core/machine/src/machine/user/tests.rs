@@ -10,6 +10,7 @@ use quorumscope_base::types::{LogIndex, WallTime};
 use serde::{Deserialize, Serialize};
 
 use super::{StateChange, UserMachine, decode_output, encode_command};
+use crate::executor::FrozenState;
 use crate::machine::session::Sessions;
 use crate::machine::{Context, RawStateMachine, SnapshotError, Snapshotter, StateMachine};
 
@@ -130,7 +131,7 @@ fn command_that_cannot_be_decoded_is_not_encoded() {
 }
 
 #[test]
-fn snapshot_that_cannot_be_decoded_fails_machine() {
+fn snapshot_that_cannot_be_decoded_fails_only_copy() {
     #[derive(Serialize, Deserialize)]
     struct Sparse(#[serde(skip_serializing_if = "Option::is_none")] Option<u8>, Option<u8>);
 
@@ -142,8 +143,8 @@ fn snapshot_that_cannot_be_decoded_fails_machine() {
     }
 
     let machine = UserMachine::new(Sparse(None, None));
-    drop(machine.freeze());
-    assert!(machine.failure().unwrap().starts_with("the state cannot be saved"));
+    assert!(machine.freeze().unwrap().failure().unwrap().starts_with("the state cannot be saved"));
+    assert_eq!(machine.failure(), None);
 }
 
 #[test]
@@ -178,7 +179,11 @@ fn cheap_copy_is_serialized_later_and_only_once() {
     assert_eq!(SAVES.load(Relaxed), 0);
     assert_eq!(machine.failure(), None);
 
-    drop(frozen.snapshot());
+    let stream =
+        FrozenState::from_machine(&frozen, LogIndex(1)).stream(Sessions::new(UserMachine::new(Cheap)), |_, _, _| {
+            panic!("no file may receive the incomplete snapshot");
+        });
+    assert!(stream.unwrap_err().to_string().contains("out of memory"));
     assert_eq!(SAVES.load(Relaxed), 1);
-    assert!(machine.failure().unwrap().contains("out of memory"), "the copy's failure must reach the live machine");
+    assert_eq!(machine.failure(), None);
 }
