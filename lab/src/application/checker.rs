@@ -11,7 +11,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use quorumscope_core::machine::user::{StateChange, UserMachine, decode_output};
+use quorumscope_core::machine::user::{Rehearsal, StateChange, UserMachine, decode_output};
 use quorumscope_core::machine::{Context, RawStateMachine as _, StateMachine};
 use quorumscope_core::types::{LogIndex, NodeId};
 
@@ -128,6 +128,12 @@ impl<S: StateMachine<Command: Debug, Output: Debug>> Checker<S> {
 
     pub(super) fn is_upgrade_pending(&self) -> bool {
         self.old_version.is_some()
+    }
+
+    /// Rehearses the migration of the newest state. A node that needs the result has that state too, or soon will.
+    pub(super) fn rehearse(&self) -> Option<Rehearsal> {
+        let step = self.steps.last()?;
+        Some(self.application.restored_instance(&step.expected.snapshot).rehearse(step.input.log_time()))
     }
 
     /// Yields the index and the response text of each request that was applied.

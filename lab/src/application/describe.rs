@@ -4,7 +4,7 @@ use core::fmt::Debug;
 
 use quorumscope_core::machine::StateMachine;
 use quorumscope_core::machine::encoding::first_difference;
-use quorumscope_core::machine::user::{decode_command, decode_output, split_snapshot};
+use quorumscope_core::machine::user::{decode_command, decode_output, is_deferred, split_snapshot};
 use quorumscope_core::types::WallTime;
 
 use super::observation::{Difference, Fault, Input};
@@ -31,6 +31,7 @@ pub(super) fn shorten(text: String) -> String {
 pub(super) fn output<S: StateMachine<Output: Debug>>(result: &[u8]) -> String {
     match decode_output::<S>(result) {
         Some(Ok(output)) => format!("{output:?}"),
+        None if is_deferred(result) => "deferred during the activation".into(),
         Some(Err(_)) | None => "an undecodable output".into(),
     }
 }
@@ -43,7 +44,9 @@ pub(super) fn step_prefix<S: StateMachine<Command: Debug>>(input: &Input) -> Str
             Ok(command) => format!("At entry {index}, {command:?}"),
             Err(_) => format!("At entry {index}"),
         },
-        Input::Control { index, from, .. } => format!("At entry {index}, a version announcement or a check by {from}"),
+        Input::Control { index, from, .. } => {
+            format!("At entry {index}, a version announcement, a vote or a check by {from}")
+        }
         Input::Expiry(log_time) => format!("At the expiry at log time {} µs", log_time.0),
     }
 }

@@ -1,6 +1,6 @@
 //! Plays the operator and the nodes' programs during a rolling upgrade.
 //!
-//! The decisions are those of a real node: a `Reporter` announces each binary and votes in its startup check,
+//! The decisions are those of a real node: a `Reporter` rehearses and announces each binary and votes,
 //! `admit` rejects commands that are too new, and the `UserMachine` activates the version.
 
 use core::fmt::Debug;
@@ -87,7 +87,7 @@ impl Rollout {
 
         let mut serving_programs = Vec::new();
         for program in &mut self.programs {
-            let Some(agreement) = program.run_reporter(simulation)? else { continue };
+            let Some(agreement) = program.run_reporter(simulation, checker)? else { continue };
             if agreement.version().is_none() {
                 continue;
             }
@@ -97,7 +97,7 @@ impl Rollout {
                 checker.lock().upgraded_nodes.insert(program.node);
                 execute(simulation, &Command::Crash(program.node))?;
                 execute(simulation, &Command::Restart(program.node))?;
-            } else {
+            } else if !agreement.is_activating() {
                 serving_programs.push((&*program, agreement));
             }
         }
@@ -125,7 +125,14 @@ impl Rollout {
 
 impl Program {
     /// Runs the node's reporter. Returns the node's agreement, unless the node is down or still catching up.
-    fn run_reporter(&mut self, simulation: &mut Simulation) -> Result<Option<Agreement>, Finding> {
+    fn run_reporter<S>(
+        &mut self,
+        simulation: &mut Simulation,
+        checker: &SharedChecker<S>,
+    ) -> Result<Option<Agreement>, Finding>
+    where
+        S: StateMachine<Command: Debug, Output: Debug>,
+    {
         let Some(node) = simulation.node(self.node).filter(|node| node.liveness == Liveness::Up) else {
             return Ok(None);
         };
@@ -142,7 +149,20 @@ impl Program {
         let has_caught_up = node.applied >= process.catch_up_to;
 
         // The reporter's clock stands still, so it requests no periodic checks. The checker compares every step anyway.
-        let action = process.reporter.next_action(&agreement, LogIndex::ZERO, MonoTime(0));
+        let frozen_time = MonoTime(0);
+        let mut action = process.reporter.next_action(&agreement, LogIndex::ZERO, frozen_time);
+        if action == ReporterAction::Rehearse
+            && let Some(rehearsal) = checker.lock().rehearse()
+        {
+            if let Err(reason) = &rehearsal.result {
+                return Err(Finding::new(
+                    FailureKind::Upgrade,
+                    format!("The rehearsal on {} failed: {reason}.", self.node),
+                ));
+            }
+            process.reporter.on_rehearsed(rehearsal, frozen_time, frozen_time);
+            action = process.reporter.next_action(&agreement, LogIndex::ZERO, frozen_time);
+        }
         let now = simulation.now();
         if let ReporterAction::Propose(control) = action
             && process.should_propose(&control, now)

@@ -150,6 +150,32 @@ impl<S: StateMachine> Handle<S> {
         self.connection.administer(Operation::Transfer(to), self.deadline()).instrument(span).await
     }
 
+    /// Activates the version that all voters run, and waits until it is active. Call it on any voter. Afterwards the old
+    /// binary cannot run.
+    ///
+    /// This is needed only with [`manual_activation`](crate::config::Local::manual_activation), or after a cancelled
+    /// activation. Under a Byzantine protocol, call it on f + 1 of 3f + 1 voters. It returns `false` while more calls are
+    /// needed, and otherwise `true`, also if the version was active already.
+    ///
+    /// # Errors
+    /// [`Rejection::Upgrade`] if a voter has not rehearsed the version, or if the migration fails on the current state.
+    /// The old version then stays active.
+    ///
+    /// # Examples
+    /// ```
+    /// # use quorumscope_node::*;
+    /// # async fn example<S: StateMachine>(node: Node<S>) -> Result<(), Box<dyn std::error::Error>> {
+    /// if node.status().await?.ready_version == Some(S::VERSION) {
+    ///     node.activate_version().await?;
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub async fn activate_version(&self) -> Result<bool, RequestError> {
+        let span = info_span!("consensus.activate_version", node = %self.id(), version = S::VERSION);
+        self.connection.activate_version(S::VERSION, self.deadline()).instrument(span).await
+    }
+
     /// Takes a snapshot of everything that this node has applied, which compacts its log. Returns the snapshot's index.
     /// A quorum must confirm the state first.
     ///

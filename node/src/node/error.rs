@@ -52,6 +52,9 @@ pub enum Rejection {
     /// The command uses a field or a variant that the active version lacks, as described.
     #[error("the command is too new: {0}; propose it after all voters have been upgraded")]
     NeedsUpgrade(String),
+    /// A version cannot be activated, or its activation has outlasted a command's timeout, as described.
+    #[error("{0}")]
+    Upgrade(String),
     /// The command was committed but skipped, because it does not belong to the active version.
     #[error("the active version cannot decode the command; run the same version on all nodes")]
     Skipped,

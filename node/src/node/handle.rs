@@ -11,7 +11,7 @@ use bytes::Bytes;
 use quorumscope_core::driver::ProposeError;
 use quorumscope_core::machine::StateMachine;
 use quorumscope_core::machine::session::Sessions;
-use quorumscope_core::machine::user::{UserMachine, admit, decode_output, encode_command};
+use quorumscope_core::machine::user::{UserMachine, admit, decode_output, encode_command, is_deferred};
 use quorumscope_core::protocol::ReadConsistency;
 use quorumscope_core::types::{LogIndex, NodeId, Term};
 use tokio::sync::watch;
@@ -112,17 +112,26 @@ impl<S: StateMachine> Handle<S> {
         let adds_data = S::adds_data(&command);
         let shapes = if encoded.is_ok() { self.connection.unconfirmed_shapes(&command) } else { BTreeSet::new() };
         async move {
-            let mut bytes = encoded.map_err(Rejection::Encoding)?;
+            let encoded = encoded.map_err(Rejection::Encoding)?;
             let mut time_left = self.timeout;
             let deadline = self.deadline();
-            if !self.connection.admits_all() {
-                bytes = Box::pin(self.connection.admit(&bytes, admit::<S>, deadline)).await?;
-                time_left = deadline - Instant::now();
-            }
+            let CommandResponse { index, term, result } = loop {
+                let mut bytes = encoded.clone();
+                if !self.connection.admits_all() {
+                    bytes = Box::pin(self.connection.admit(&bytes, admit::<S>, deadline)).await?;
+                    time_left = deadline - Instant::now();
+                }
 
-            let span = debug_span!("consensus.propose", node = %self.id(), bytes = bytes.len());
-            let CommandResponse { index, term, result } =
-                self.connection.execute(bytes, adds_data, time_left).instrument(span).await?;
+                let span = debug_span!("consensus.propose", node = %self.id(), bytes = bytes.len());
+                let response = self.connection.execute(bytes, adds_data, time_left).instrument(span).await?;
+                if !is_deferred(&response.result) {
+                    break response;
+                }
+                // The command had no effect. Once this node has seen the activation open, `admit` waits for its end.
+                Box::pin(self.connection.barrier(deadline)).await?;
+                time_left = deadline - Instant::now();
+            };
+
             let is_skipped = result.is_empty();
             if !is_skipped && !shapes.is_empty() {
                 let confirmation = Box::pin(self.connection.confirm_shapes(shapes, index, deadline));

@@ -72,10 +72,12 @@ impl Connection {
     fn application_rows(&self, observation: &Observation) -> Vec<Row> {
         let is_snapshot_failing = observation.snapshot_error().is_some();
         let backup_failures = lock(&self.backup_failures).count;
+        let is_upgrade_failing = self.verification.borrow().upgrade_error().is_some();
         vec![
             ("consensus.snapshot.failing", "", "1 if the latest attempt to save or export the state has failed.", gauge(is_snapshot_failing.into())),
             ("consensus.snapshot.failures", "", "Failed attempts to save or export the state.", counter(observation.counters.snapshot_failures)),
             ("consensus.backup.failures", "", "Failed backups.", counter(backup_failures)),
+            ("consensus.upgrade.failing", "", "1 if the migration to this binary's version has failed in a rehearsal.", gauge(is_upgrade_failing.into())),
         ]
     }
 

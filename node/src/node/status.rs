@@ -58,8 +58,13 @@ pub struct Status {
     pub threat_level: Level,
     /// The active [version](StateMachine::VERSION) as of `applied_index`, or `None` before the cluster has chosen one.
     pub version: Option<u32>,
-    /// During an upgrade, the voters that do not run the new version yet.
+    /// During an upgrade, the voters that do not run the new version yet, or have not passed its rehearsal.
     pub upgrade_waits_for: Vec<NodeId>,
+    /// The next version, once all voters have rehearsed it. It may wait for [`Handle::activate_version`].
+    pub ready_version: Option<u32>,
+    /// Why this binary's version is not active: its migration has failed in this node's latest rehearsal, or an activation
+    /// was cancelled. The node keeps serving the old version.
+    pub upgrade_error: Option<String>,
     /// Totals since the node started. [`Handle::register_metrics`] exports them.
     pub counters: Counters,
 }
@@ -230,6 +235,8 @@ impl Connection {
             stall: observation.stall.or(not_ready.map(|(stall, _)| stall)).or(unverified),
             version: verification.agreement.version(),
             upgrade_waits_for: verification.agreement.voters_blocking_upgrade(),
+            ready_version: verification.agreement.ready_version(),
+            upgrade_error: verification.upgrade_error(),
             voters: observation.members.voters,
             learners: observation.members.learners,
             observers: observation.members.observers,

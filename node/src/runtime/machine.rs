@@ -10,8 +10,9 @@ use quorumscope_core::crypto::Hash256;
 use quorumscope_core::entry::{EntryRef, Proposal};
 use quorumscope_core::executor::{FrozenState, LogApplier, StopReason};
 use quorumscope_core::machine::InvalidSnapshot;
+use quorumscope_core::machine::session::Sessions;
 use quorumscope_core::machine::stream::Stream;
-use quorumscope_core::machine::user::DiskMachine;
+use quorumscope_core::machine::user::{DiskMachine, Rehearsal, UserMachine};
 use quorumscope_core::protocol::ApplyResult;
 use quorumscope_core::snapshot::{Snapshot, SnapshotMeta};
 use quorumscope_core::tree::StateTree;
@@ -57,6 +58,15 @@ impl Machine {
         }
         let sessions = state.downcast_ref::<DiskMachine>()?.sessions() as &dyn Any;
         sessions.downcast_ref()
+    }
+
+    /// Rehearses an application's migration. Returns `None` for any other state machine.
+    pub(crate) fn rehearse(&mut self, now: WallTime) -> Option<Rehearsal> {
+        let state: &mut dyn Any = &mut *self.state;
+        if let Some(machine) = state.downcast_mut::<DiskMachine>() {
+            return Some(machine.rehearse(now));
+        }
+        Some(state.downcast_mut::<Sessions<UserMachine>>()?.rehearse(now))
     }
 
     /// Wraps another state, which stands for the same state machine.

@@ -20,6 +20,10 @@ pub struct Verification {
     pub is_version_active: bool,
     /// Whether a quorum has confirmed the state with which the node started.
     pub has_started: bool,
+    /// Why this node's latest rehearsal of its migration has failed.
+    pub rehearsal_error: Option<String>,
+    /// If the operator has requested an activation, the index of the last cancellation before that.
+    pub activation_requested_after: Option<LogIndex>,
     /// The index of the last snapshot or command that needed a confirmation, or 0.
     pub requested_index: LogIndex,
     /// The shapes of this node's commands that a Byzantine quorum has been seen to decode.
@@ -27,6 +31,14 @@ pub struct Verification {
 }
 
 impl Verification {
+    /// Why this binary's version is not active, if a rehearsal has failed or an activation was cancelled.
+    pub fn upgrade_error(&self) -> Option<String> {
+        if self.is_version_active {
+            return None;
+        }
+        self.rehearsal_error.clone().or_else(|| self.agreement.cancellation_reason())
+    }
+
     /// Asks for the confirmation of the state at `index`. Returns whether the request is new.
     pub fn request_confirmation(&mut self, index: LogIndex) -> bool {
         let is_new = index > self.requested_index;

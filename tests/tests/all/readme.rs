@@ -28,7 +28,11 @@ fn state_machine_guides_show_only_compiled_code() {
     // The tutorial's other blocks are doctests.
     assert_blocks_come_from(include_str!("../../../node/src/node/tests/tutorial.rs"), TUTORIAL, "rust,ignore");
     let upgrade_guide = include_str!("../../../docs/how-to/upgrade-a-state-machine.md");
-    assert_blocks_come_from(include_str!("../../../node/src/node/tests/upgrade/queue.rs"), upgrade_guide, "rust");
+    let upgrade_tests = concat!(
+        include_str!("../../../node/src/node/tests/upgrade/queue.rs"),
+        include_str!("../../../node/src/node/tests/upgrade/recipes.rs"),
+    );
+    assert_blocks_come_from(upgrade_tests, upgrade_guide, "rust");
 }
 
 /// rustdoc shows the tutorial too, and cannot resolve relative links. The site makes these links local again.

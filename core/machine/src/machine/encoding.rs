@@ -57,7 +57,7 @@ pub use error::EncodingError;
 use item::MAX_DEPTH;
 use leaves::Allowances;
 pub(super) use order::Order;
-use serializer::{Encoded, Encoder};
+use serializer::{Encoded, Encoder, Fields};
 
 /// Commands have a lower nesting limit, so that a state which stores an accepted command can still be saved.
 const MAX_COMMAND_DEPTH: usize = MAX_DEPTH / 2;
@@ -134,6 +134,36 @@ pub(super) fn encode_command<T: Serialize + DeserializeOwned>(command: &T) -> Re
 pub(super) fn decode_command<T: Serialize + DeserializeOwned>(bytes: &[u8]) -> Result<T, EncodingError> {
     let is_command = true;
     decode_lossless_within(bytes, MAX_COMMAND_DEPTH, is_command)
+}
+
+/// Converts a value to a type that lacks some of its fields.
+///
+/// A flattened map of `Old` would take a new field beside it as an entry. Such a field is omitted if it is empty, and
+/// is an error otherwise, because it cannot be distinguished from an entry that the new type has taken as that field.
+pub(super) fn drop_new_fields<New, Old>(value: &New) -> Result<Old, EncodingError>
+where
+    New: Serialize + DeserializeOwned,
+    Old: Serialize + DeserializeOwned,
+{
+    let encoder = |fields| Encoder::new(MAX_DEPTH, INITIAL_CAPACITY_BYTES).track_fields(fields);
+    let complete = encoder(Fields::default()).encode(value)?;
+    check_round_trip(value, &complete, MAX_DEPTH)?;
+    let with_all_fields: Old = decode(&complete.bytes)?;
+    if !complete.fields.is_some_and(|fields| fields.has_flattened_struct) {
+        return Ok(with_all_fields);
+    }
+
+    let old_fields = encoder(Fields::default()).encode(&with_all_fields)?.fields.unwrap_or_default();
+    let reduced = encoder(Fields::only(old_fields.seen)).encode(value)?;
+    let with_old_fields: Old = decode(&reduced.bytes)?;
+    if let Some(field) = reduced.fields.and_then(|fields| fields.omitted_value)
+        && differing_path(&with_all_fields, &with_old_fields)?.is_some()
+    {
+        return Err(EncodingError::new(format_args!(
+            "the new field `{field}` is not empty, and would become an entry of the flattened map beside it"
+        )));
+    }
+    Ok(with_old_fields)
 }
 
 /// Returns the path at which two values differ in more than the order of their collections.

@@ -30,6 +30,10 @@ pub struct Fingerprint {
     pub(super) fields: BTreeMap<Path, u64>,
     /// The approximate size of the value in bytes.
     pub(super) bytes: u64,
+    /// A hash of the whole value, including the fields that `fields` leaves out.
+    pub(super) total_hash: u64,
+    /// The number of elements and entries in all collections.
+    pub(super) records: u64,
 }
 
 impl Fingerprint {
@@ -37,10 +41,15 @@ impl Fingerprint {
     pub fn of<T: Serialize + ?Sized>(value: &T) -> Option<Self> {
         let mut fields = BTreeMap::<Path, u64>::new();
         let mut bytes = 0;
+        let mut total_hash = 0_u64;
+        let mut records = 0;
         let add_leaf = &mut |leaf: Leaf<'_>| {
             bytes += LEAF_OVERHEAD_BYTES + leaf.bytes.len() as u64;
+            records += leaf.record_count();
+            let hash = leaf.hash();
+            total_hash = total_hash.wrapping_add(hash);
             let sum = fields.entry(leaf.path).or_default();
-            *sum = sum.wrapping_add(leaf.hash());
+            *sum = sum.wrapping_add(hash);
             if fields.len() > MAX_FIELDS {
                 fields.pop_last();
             }
@@ -48,7 +57,7 @@ impl Fingerprint {
 
         let walker = Walker { identifies_elements: true, ..Walker::new(add_leaf) };
         value.serialize(walker).ok()?;
-        Some(Self { fields, bytes })
+        Some(Self { fields, bytes, total_hash, records })
     }
 
     /// One hash of all fields.
@@ -74,7 +83,9 @@ pub fn command_shapes<T: Serialize + ?Sized>(command: &T) -> BTreeSet<u64> {
         let shape = match leaf.kind {
             LeafKind::Name => extend_hash(path_and_kind, leaf.bytes),
             LeafKind::Number => combine_hashes(path_and_kind, leaf.bytes.len() as u64),
-            LeafKind::Length | LeafKind::Other => combine_hashes(path_and_kind, leaf.bytes.is_empty().into()),
+            LeafKind::Length | LeafKind::Entry | LeafKind::Other => {
+                combine_hashes(path_and_kind, leaf.bytes.is_empty().into())
+            }
         };
         shapes.insert(shape);
     };
@@ -135,10 +146,20 @@ enum LeafKind {
     Name,
     Number,
     Length,
+    /// The presence of a key in a map.
+    Entry,
     Other,
 }
 
 impl Leaf<'_> {
+    fn record_count(&self) -> u64 {
+        match self.kind {
+            LeafKind::Length => self.bytes.iter().fold(0, |length, byte| length << 8 | u64::from(*byte)),
+            LeafKind::Entry => 1,
+            LeafKind::Name | LeafKind::Number | LeafKind::Other => 0,
+        }
+    }
+
     fn hash(&self) -> u64 {
         if self.bytes.is_empty() {
             return 0;
@@ -399,7 +420,7 @@ impl ser::SerializeMap for Compound<'_> {
             return self.walker.reborrow().enter_field(&self.position.to_le_bytes()).walk_field_value(value);
         }
         let mut entry = self.walker.reborrow().enter_key(self.position);
-        entry.visit_leaf(PRESENCE_MARKER);
+        entry.reborrow().with_kind(LeafKind::Entry).visit_leaf(PRESENCE_MARKER);
         entry.walk_field_value(value)
     }
 

@@ -60,8 +60,9 @@ pub trait StateMachine: Snapshotter + Send + Sized + 'static {
     /// The version of the rules and the formats. Raise it in a release that changes either, and implement
     /// [`previous`](Self::previous).
     ///
-    /// The new version becomes active once all voters run it. Until then, [`Context::version`] is the old one, and
-    /// `apply` must follow the old rules. Afterwards an older binary refuses to run.
+    /// The new version becomes active once all voters run it, and have rehearsed its migration. Until then,
+    /// [`Context::version`] is the old one, and `apply` must follow the old rules. Afterwards an older binary refuses to
+    /// run.
     const VERSION: u32 = 1;
 
     /// Applies a committed command.
@@ -212,6 +213,24 @@ pub trait Snapshotter {
     fn save_deterministic(&self) -> Result<Option<Vec<u8>>, SnapshotError> {
         Ok(None)
     }
+
+    /// An independent copy, or `None` if `save` is hand-written.
+    #[doc(hidden)]
+    fn copy_by_serde(&self) -> Result<Option<Self>, SnapshotError>
+    where
+        Self: Sized,
+    {
+        Ok(None)
+    }
+
+    /// Converts the state to a type that lacks some of its fields.
+    #[doc(hidden)]
+    fn drop_new_fields<Old: Serialize + DeserializeOwned>(&self) -> Result<Old, SnapshotError>
+    where
+        Self: Sized,
+    {
+        Ok(encoding::decode(&self.save()?)?)
+    }
 }
 
 impl<T: Serialize + DeserializeOwned> Snapshotter for T {
@@ -231,5 +250,13 @@ impl<T: Serialize + DeserializeOwned> Snapshotter for T {
 
     fn save_deterministic(&self) -> Result<Option<Vec<u8>>, SnapshotError> {
         Ok(Some(encoding::encode_deterministic(self)?))
+    }
+
+    fn copy_by_serde(&self) -> Result<Option<Self>, SnapshotError> {
+        Ok(Some(encoding::decode(&encoding::encode_checked(self)?)?))
+    }
+
+    fn drop_new_fields<Old: Serialize + DeserializeOwned>(&self) -> Result<Old, SnapshotError> {
+        Ok(encoding::drop_new_fields(self)?)
     }
 }

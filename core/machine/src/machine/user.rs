@@ -15,6 +15,7 @@ mod disk;
 mod erased;
 mod payload;
 mod position;
+mod rehearsal;
 mod reporter;
 #[cfg(test)]
 mod tests;
@@ -33,11 +34,12 @@ use erased::{DynStateMachine, Execution};
 use payload::Header;
 pub use payload::{
     AdmissionError, COMMAND_PREFIX, admit, decode_command, decode_output, encode_command, encode_command_for,
-    split_command,
+    is_deferred, split_command,
 };
 pub use position::AppliedEntry;
 use quorumscope_base::entry::{EntryRef, Tags};
 use quorumscope_base::types::{ClientId, Digest, LogIndex, WallTime};
+pub use rehearsal::Rehearsal;
 pub use reporter::{Reporter, ReporterAction};
 
 use super::encoding::EncodingError;
@@ -261,6 +263,9 @@ impl UserMachine {
         if version > context.version {
             return None;
         }
+        if self.agreement.is_activating() {
+            return Some(Bytes::from_static(payload::DEFERRED_RESULT));
+        }
 
         let is_signed = self.is_signed;
         let apply = |state: &mut dyn DynStateMachine| state.apply(command, &context, is_signed);
@@ -478,7 +483,7 @@ impl RawStateMachine for UserMachine {
     }
 
     fn advance(&mut self, log_time: WallTime) {
-        let Some(expiry) = self.next_expiry else { return };
+        let Some(expiry) = self.next_expiry() else { return };
         let Some(version) = self.version() else { return };
         if log_time < expiry {
             return;
@@ -496,7 +501,7 @@ impl RawStateMachine for UserMachine {
     }
 
     fn next_expiry(&self) -> Option<WallTime> {
-        if self.version().is_some() { self.next_expiry } else { None }
+        if self.version().is_some() && !self.agreement.is_activating() { self.next_expiry } else { None }
     }
 
     /// Applications read their state directly, so there are no queries.

@@ -52,6 +52,7 @@ mod v2 {
     pub(super) const WRONG_PREVIOUS: u8 = 3;
     pub(super) const NO_MIGRATION: u8 = 4;
     pub(super) const SAME_VERSION: u8 = 5;
+    pub(super) const MIGRATION_PANICS: u8 = 6;
 
     #[derive(Default, Serialize, Deserialize)]
     pub(super) struct Queue<const MISTAKE: u8> {
@@ -82,6 +83,7 @@ mod v2 {
                 NO_PREVIOUS => None,
                 WRONG_PREVIOUS => Some(Previous::same_formats()),
                 NO_MIGRATION => Some(previous),
+                MIGRATION_PANICS => Some(previous.on_activation(|_, _| panic!("a bug"))),
                 _ => Some(previous.on_activation(|queue, _| queue.peak = queue.jobs)),
             }
         }
@@ -145,6 +147,7 @@ fn incomplete_description_of_upgrade_fails() {
     assert_fails(&upgrade_test::<{ v2::NO_PREVIOUS }>(), FailureKind::Fatal, &["`StateMachine::previous`"]);
     assert_fails(&upgrade_test::<{ v2::WRONG_PREVIOUS }>(), FailureKind::Upgrade, &["`.peak`"]);
     assert_fails(&upgrade_test::<{ v2::NO_MIGRATION }>(), FailureKind::Invariant, &["the peak is too low"]);
+    assert_fails(&upgrade_test::<{ v2::MIGRATION_PANICS }>(), FailureKind::Upgrade, &["rehearsal", "a bug"]);
 }
 
 /// Users run these seeds by default, so none of them may raise a false alarm.

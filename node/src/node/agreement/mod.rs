@@ -15,13 +15,13 @@ use quorumscope_core::machine::user::{
     AdmissionError, Agreement, Announcement, ReplicaInfo, Reporter, ReporterAction, Scope, command_shapes,
 };
 use quorumscope_core::quorum::byzantine_quorum;
-use quorumscope_core::types::LogIndex;
+use quorumscope_core::types::{LogIndex, WallTime};
 use serde::Serialize;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
-use super::error::{Rejection, UnknownOutcome};
+use super::error::{Rejection, RequestError, UnknownOutcome};
 use super::handle::Connection;
-use crate::os::clock::Clock;
+use crate::os::clock::{Clock, unix_now_us};
 use crate::runtime::handle::{Command, DEFAULT_TIMEOUT};
 use crate::runtime::settings::{RETAINED_ENTRIES, initial_members};
 use crate::runtime::verification::Verification;
@@ -56,7 +56,10 @@ pub(super) fn replica_info(config: &ReplicaConfig) -> ReplicaInfo {
 
 impl Connection {
     /// Spawns a task that takes part in upgrades and checks until the node stops.
-    pub(super) fn maintain_agreement(self: Arc<Self>, announcement: Announcement) {
+    pub(super) fn maintain_agreement(self: Arc<Self>, mut announcement: Announcement) {
+        if self.config.node.manual_activation {
+            announcement = announcement.with_manual_activation();
+        }
         tokio::spawn(async move {
             tokio::select! {
                 biased;
@@ -88,7 +91,8 @@ impl Connection {
     /// Whether commands may bypass [`Self::admit`].
     pub(super) fn admits_all(&self) -> bool {
         let verification = self.verification.borrow();
-        verification.has_started && verification.is_version_active && verification.agreement.disputed_index().is_none()
+        let Verification { has_started, is_version_active, agreement, .. } = &*verification;
+        *has_started && *is_version_active && agreement.disputed_index().is_none() && !agreement.is_activating()
     }
 
     /// Waits until the node may propose, and converts an encoded command to the active version.
@@ -98,6 +102,7 @@ impl Connection {
             self.barrier(deadline).await?;
         }
         self.wait_until_verified(deadline).await?;
+        self.wait_for_activation(deadline).await?;
 
         let try_admit = |verification: &Verification| admit(&verification.agreement, command);
         if let Ok(admitted) = try_admit(&self.verification.borrow()) {
@@ -108,10 +113,64 @@ impl Connection {
         self.barrier(deadline).await?;
         let upgrade_deadline = deadline.min(Instant::now() + CONTROL_TIMEOUT);
         self.wait_until(upgrade_deadline, |verification| try_admit(verification).is_ok()).await?;
+        self.wait_for_activation(deadline).await?;
         try_admit(&self.verification.borrow()).map_err(|error| match error {
             AdmissionError::Encoding(error) => Rejection::Encoding(error),
             AdmissionError::NeedsUpgrade(reason) => Rejection::NeedsUpgrade(reason),
         })
+    }
+
+    /// Waits until no activation is open.
+    async fn wait_for_activation(&self, deadline: Instant) -> Result<(), Rejection> {
+        if self.wait_until(deadline, |verification| !verification.agreement.is_activating()).await? {
+            return Ok(());
+        }
+        Err(Rejection::Upgrade("the voters are migrating the state to a new version; try again".into()))
+    }
+
+    /// See [`Handle::activate_version`](crate::Handle::activate_version). `version` is that of this binary.
+    pub(super) async fn activate_version(&self, version: u32, deadline: Instant) -> Result<bool, RequestError> {
+        let node = self.config.node.id;
+        self.barrier(deadline).await?;
+        self.wait_until_verified(deadline).await?;
+        if !self.observe().await?.members.is_voter(node) {
+            return Err(Rejection::NotAVoter.into());
+        }
+
+        // The last voter may just have been upgraded.
+        let is_ready = |verification: &Verification| {
+            verification.is_version_active || verification.agreement.ready_version() == Some(version)
+        };
+        if !self.wait_until(deadline.min(Instant::now() + CONTROL_TIMEOUT), is_ready).await? {
+            let verification = self.verification.borrow();
+            let voters: Vec<_> =
+                verification.agreement.voters_blocking_upgrade().iter().map(ToString::to_string).collect();
+            let reason = verification.rehearsal_error.clone().unwrap_or_else(|| {
+                format!(
+                    "version {version} waits for {}; upgrade them, or check their `Status::upgrade_error`",
+                    voters.join(", ")
+                )
+            });
+            return Err(Rejection::Upgrade(reason).into());
+        }
+
+        let last_cancellation = self.verification.borrow().agreement.last_cancellation_index();
+        self.verification.send_modify(|verification| verification.activation_requested_after = Some(last_cancellation));
+        let is_cancelled = |agreement: &Agreement| agreement.last_cancellation_index() > last_cancellation;
+        let is_decided = |Verification { is_version_active, agreement, .. }: &Verification| {
+            let is_waiting_for_others = agreement.has_activation_request(node) && !agreement.is_activating();
+            *is_version_active || is_cancelled(agreement) || is_waiting_for_others
+        };
+        if self.wait_until(deadline, is_decided).await != Ok(true) {
+            let cause = self.replica.stop_reason().map_or(UnknownOutcome::TimedOut, UnknownOutcome::Stopped);
+            return Err(RequestError::OutcomeUnknown(cause));
+        }
+
+        let verification = self.verification.borrow();
+        if is_cancelled(&verification.agreement) {
+            return Err(Rejection::Upgrade(verification.upgrade_error().unwrap_or_default()).into());
+        }
+        Ok(verification.is_version_active)
     }
 
     /// The shapes of a command that need [`Self::confirm_shapes`].
@@ -197,16 +256,35 @@ impl Connection {
             });
             let action = {
                 let verification = changes.borrow_and_update();
+                if let Some(last_cancellation) = verification.activation_requested_after {
+                    reporter.request_activation(last_cancellation);
+                }
                 reporter.next_action(&verification.agreement, verification.requested_index, clock.now().mono)
             };
             match action {
                 ReporterAction::Propose(control) => self.apply_internal(Command::new(control.encode())).await,
+                ReporterAction::Rehearse => self.rehearse(&mut reporter, clock).await,
                 ReporterAction::Wait(Some(deadline)) => {
                     drop(timeout(clock.time_until(deadline), changes.changed()).await)
                 }
                 ReporterAction::Wait(None) => drop(changes.changed().await),
             }
         }
+    }
+
+    /// Rehearses the migration on the state machine's thread. Pauses if that thread does not take the call.
+    async fn rehearse(&self, reporter: &mut Reporter, clock: Clock) {
+        let call = self.machine.call(move |machine, _| (clock.now().mono, machine.rehearse(WallTime(unix_now_us()))));
+        let Ok((start, Some(rehearsal))) = call.await else { return sleep(BACKOFF).await };
+        let error = rehearsal.result.clone().err();
+        match &error {
+            Some(reason) => {
+                tracing::error!(reason, "the migration has failed in a rehearsal, so the old version stays active")
+            }
+            None => tracing::info!("the migration has passed a rehearsal"),
+        }
+        self.verification.send_modify(|verification| verification.rehearsal_error = error);
+        reporter.on_rehearsed(rehearsal, start, clock.now().mono);
     }
 
     /// Waits until the node has applied all entries that were committed before it started.

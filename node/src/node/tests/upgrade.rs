@@ -2,6 +2,8 @@
 
 mod processes;
 mod queue;
+mod recipes;
+mod rehearsal;
 
 use serde::{Deserialize, Serialize};
 

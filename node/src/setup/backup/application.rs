@@ -22,7 +22,7 @@ use super::{BackupError, CHECKSUM_BYTES, MAGIC};
 use crate::os::lock;
 
 /// The byte in place of a server's [`Layout`](super::Layout).
-pub(super) const LAYOUT: u8 = 11;
+pub(super) const LAYOUT: u8 = 12;
 
 /// The unit of reading and writing. The header fits into the first part.
 const PART_BYTES: usize = 1 << 20;

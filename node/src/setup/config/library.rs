@@ -90,6 +90,10 @@ pub struct Local {
     pub max_format: Option<u8>,
     /// The size of a log segment in bytes. The default is 64 MiB.
     pub segment_bytes: Option<u64>,
+    /// Whether a new version of the state machine waits for [`activate_version`](crate::Handle::activate_version). Set
+    /// it on all voters. By default, the version is activated once they have all rehearsed it.
+    #[serde(default)]
+    pub manual_activation: bool,
 }
 
 /// The `node.toml` that [`Config::generate`] writes.
@@ -197,7 +201,7 @@ impl Config {
         credentials: Credentials,
     ) -> Result<Self, ConfigError> {
         let listen_peer = values::listen_address(&check::local_member(&cluster, id)?.peer);
-        let node = Local { id, data, listen_peer, max_format: None, segment_bytes: None };
+        let node = Local { id, data, listen_peer, max_format: None, segment_bytes: None, manual_activation: false };
         let config = Self { cluster, node, consensus: Consensus::default(), credentials };
         config.check()?;
         Ok(config)

@@ -12,6 +12,10 @@ use super::{Cluster, ConfigError, Member, NodeConfig, Regions, Relay, Role};
 use crate::setup::advice;
 use crate::setup::secret::SecretKey;
 
+/// The version of the library's own part of an application's commands, snapshots and positions. It is in the service
+/// name, so a node rejects the stores and the peers of another.
+const APPLICATION_FORMAT: u8 = 2;
+
 /// A [`Config`] that is bound to an application or to a server. It dereferences to that `Config`.
 #[derive(Clone, Debug)]
 pub struct ReplicaConfig {
@@ -46,8 +50,8 @@ impl ReplicaConfig {
         // The service name covers the backup. A restored store thus rejects a configuration without it, under which
         // empty nodes would be accepted as peers.
         let service = match &config.cluster.backup {
-            Some(backup) => format!("`{name}` (cluster.backup = \"{backup}\")"),
-            None => format!("`{name}`"),
+            Some(backup) => format!("`{name}` (library format {APPLICATION_FORMAT}, cluster.backup = \"{backup}\")"),
+            None => format!("`{name}` (library format {APPLICATION_FORMAT})"),
         };
         Ok(Self {
             service: Some(service),
@@ -145,7 +149,14 @@ impl NodeConfig {
         let super::Local { id, listen_peer, max_format, segment_bytes, .. } = self.node;
         Config {
             cluster: self.cluster.to_library(),
-            node: library::Local { id, data: self.node.data.clone(), listen_peer, max_format, segment_bytes },
+            node: library::Local {
+                id,
+                data: self.node.data.clone(),
+                listen_peer,
+                max_format,
+                segment_bytes,
+                manual_activation: false,
+            },
             consensus: self.consensus.clone(),
             credentials: self.credentials.clone(),
         }

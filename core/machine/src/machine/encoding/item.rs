@@ -42,6 +42,23 @@ pub(super) enum Item<'a> {
     Map(usize),
 }
 
+impl Item<'_> {
+    /// Whether the value is `None`, `()`, `false`, zero, or has no elements.
+    pub(super) fn is_empty(self) -> bool {
+        match self {
+            Self::None | Self::Unit => true,
+            Self::Some | Self::Negative(_) => false,
+            Self::Bool(value) => !value,
+            Self::Unsigned(value) => value == 0,
+            Self::F32(value) => value == 0.0,
+            Self::F64(value) => value == 0.0,
+            Self::Text(text) => text.is_empty(),
+            Self::Bytes(bytes) | Self::ByteArray(bytes) => bytes.is_empty(),
+            Self::Array(len) | Self::Map(len) => len == 0,
+        }
+    }
+}
+
 /// A cursor over encoded bytes.
 pub(super) struct Reader<'a> {
     pub(super) remaining: &'a [u8],

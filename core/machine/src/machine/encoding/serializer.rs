@@ -11,9 +11,9 @@ use serde::ser::{self, Serialize, SerializeMap as _};
 
 use super::byte::ByteSerializer;
 use super::error::EncodingError;
-use super::item::{BYTE_ARRAY_TAG, SOME_PREFIX, Writer, key_segment, starts_with_option};
+use super::item::{BYTE_ARRAY_TAG, Item, Reader, SOME_PREFIX, Writer, key_segment, starts_with_option};
 use super::order::Order;
-use crate::machine::fingerprint::hash_unordered;
+use crate::machine::fingerprint::{extend_hash, hash_unordered};
 
 type Result<T = ()> = core::result::Result<T, EncodingError>;
 
@@ -27,6 +27,28 @@ pub(super) struct Encoded {
     pub(super) orders: BTreeMap<&'static str, u64>,
     /// The fields that `skip_serializing_if` has omitted.
     pub(super) skipped_fields: BTreeSet<&'static str>,
+    pub(super) fields: Option<Box<Fields>>,
+}
+
+/// The named fields of a value, each as a hash of the names that lead to it.
+///
+/// serde presents a struct with a flattened field as a map. It passes the names of the fields as `str`, which no key of
+/// a decodable map can be.
+#[derive(Default)]
+pub(super) struct Fields {
+    /// If set, any other field of such a struct is omitted.
+    pub(super) known: Option<BTreeSet<u64>>,
+    pub(super) seen: BTreeSet<u64>,
+    pub(super) has_flattened_struct: bool,
+    /// The path segment of the first omitted field that was not empty.
+    pub(super) omitted_value: Option<String>,
+    current_path: u64,
+}
+
+impl Fields {
+    pub(super) fn only(known: BTreeSet<u64>) -> Self {
+        Self { known: Some(known), ..Self::default() }
+    }
 }
 
 /// A serde serializer that writes CBOR, and hashes the value as it goes.
@@ -41,6 +63,7 @@ pub(super) struct Encoder {
     hash: DigestChain,
     orders: BTreeMap<&'static str, u64>,
     skipped_fields: BTreeSet<&'static str>,
+    fields: Option<Box<Fields>>,
 }
 
 #[derive(Clone, Copy)]
@@ -90,7 +113,13 @@ impl Encoder {
             hash: DigestChain::new(),
             orders: BTreeMap::new(),
             skipped_fields: BTreeSet::new(),
+            fields: None,
         }
+    }
+
+    /// Collects the value's fields. If that omits one, only the bytes of the result are valid.
+    pub(super) fn track_fields(self, fields: Fields) -> Self {
+        Self { fields: Some(Box::new(fields)), ..self }
     }
 
     pub(super) fn reject_hash_tables(self) -> Self {
@@ -104,6 +133,7 @@ impl Encoder {
             hash: self.hash.finish(),
             orders: self.orders,
             skipped_fields: self.skipped_fields,
+            fields: self.fields,
         })
     }
 
@@ -245,6 +275,36 @@ impl Container<'_> {
 
     fn write_field<T: Serialize + ?Sized>(&mut self, name: &str, value: &T) -> Result {
         self.serialize_entry(name, value)
+    }
+
+    /// Enters the field whose name was just written. Returns the path of its parent.
+    fn enter_field(&mut self) -> Option<u64> {
+        let fields = self.encoder.fields.as_mut()?;
+        let parent_path = fields.current_path;
+        fields.current_path = extend_hash(parent_path, &self.encoder.out.bytes[self.key_start..]);
+        Some(parent_path)
+    }
+
+    /// Records the field whose value was just written, and removes it from the output if it must be omitted.
+    fn leave_field(&mut self, parent_path: u64) -> Result {
+        let Some(fields) = &mut self.encoder.fields else { return Ok(()) };
+        let path = core::mem::replace(&mut fields.current_path, parent_path);
+        let is_flattened = self.collection.is_some();
+        fields.seen.insert(path);
+        fields.has_flattened_struct |= is_flattened;
+        if !is_flattened || fields.known.as_ref().is_none_or(|known| known.contains(&path)) {
+            return Ok(());
+        }
+
+        let entry = &self.encoder.out.bytes[self.key_start..];
+        let mut reader = Reader::new(entry);
+        let _name = reader.read_item()?;
+        if !reader.read_item().is_ok_and(Item::is_empty) {
+            fields.omitted_value.get_or_insert_with(|| key_segment(entry));
+        }
+        self.encoder.out.bytes.truncate(self.key_start);
+        self.len -= 1;
+        Ok(())
     }
 
     /// Corrects the header if necessary, and folds the container's hashes into the encoder's.
@@ -426,6 +486,17 @@ impl ser::SerializeMap for Container<'_> {
         }
         self.end_entry();
         Ok(())
+    }
+
+    fn serialize_entry<K: Serialize + ?Sized, V: Serialize + ?Sized>(&mut self, key: &K, value: &V) -> Result {
+        self.serialize_key(key)?;
+        let is_tracked = self.encoder.fields.is_some() && type_name::<K>() == type_name::<str>();
+        let parent_path = if is_tracked { self.enter_field() } else { None };
+        self.serialize_value(value)?;
+        match parent_path {
+            Some(parent_path) => self.leave_field(parent_path),
+            None => Ok(()),
+        }
     }
 
     fn end(self) -> Result {

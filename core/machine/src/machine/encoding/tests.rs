@@ -275,6 +275,31 @@ fn alias_works_for_any_number_of_distinct_records() {
 }
 
 #[test]
+fn new_field_does_not_enter_old_flattened_map() {
+    serde_types! {
+        struct Old<Rest> {
+            name: u64,
+            #[serde(flatten)]
+            rest: Rest,
+        }
+        struct New<Rest> {
+            name: u64,
+            stock: u64,
+            #[serde(flatten)]
+            rest: Rest,
+        }
+    }
+    let rest = BTreeMap::from([("label".to_owned(), 0_u64)]);
+    let convert = |stock| super::drop_new_fields::<_, Vec<Old<_>>>(&vec![New { name: 0, stock, rest: rest.clone() }]);
+    assert_eq!(convert(0), Ok(vec![Old { name: 0, rest: rest.clone() }]));
+    assert_fails(convert(5), "the new field `.stock` is not empty");
+
+    // A flattened struct ignores the field.
+    let converted = super::drop_new_fields(&New { name: 1, stock: 5, rest: Owner { id: 0 } });
+    assert_eq!(converted, Ok(Old { name: 1, rest: Owner { id: 0 } }));
+}
+
+#[test]
 fn keys_that_become_equal_are_rejected() {
     for balance in [0, 5, 900] {
         for equal_key in ["::a", "0::a"] {

@@ -7,7 +7,7 @@ use serde::de::DeserializeOwned;
 
 use super::{Context, SnapshotError, Snapshotter, StateMachine};
 use crate::machine::encoding::{self, EncodingError};
-use crate::machine::fingerprint::{self, Fingerprint};
+use crate::machine::fingerprint::{self, hash_unordered};
 
 /// The formats of the version before `S`, for [`StateMachine::previous`].
 ///
@@ -57,9 +57,10 @@ pub struct Previous<S> {
     /// `None` if the state has the same format in both versions.
     to_old: Option<ConversionFn<S>>,
     restore: RestoreFn<S>,
-    /// The fingerprint of the state in an old snapshot, if the old type can be decoded.
-    fingerprint_stored: fn(&[u8]) -> Option<Fingerprint>,
+    /// Replaces the result of `to_old` with the state in an old snapshot.
+    load_old: RestoreFn<Box<dyn Snapshotter>>,
     migrate: fn(&mut S, &Context),
+    may_remove_records: bool,
 }
 
 type ConversionFn<S> = Box<dyn Fn(&S) -> Result<Box<dyn Snapshotter>, SnapshotError>>;
@@ -83,11 +84,12 @@ impl<S: StateMachine> Previous<S> {
     #[must_use]
     pub fn of<Old: StateMachine + Serialize + DeserializeOwned>() -> Self {
         Self {
-            to_old: Some(Box::new(|state| {
-                let old_state: Old = encoding::decode(&state.save()?)?;
-                Ok(Box::new(old_state))
-            })),
-            fingerprint_stored: |snapshot| Fingerprint::of(&encoding::decode::<Old>(snapshot).ok()?),
+            to_old: Some(Box::new(|state| Ok(Box::new(state.drop_new_fields::<Old>()?)))),
+            // The snapshot may have a field that a release added without a new version.
+            load_old: |old_state, snapshot| {
+                *old_state = Box::new(encoding::decode::<Old>(snapshot)?);
+                Ok(())
+            },
             ..Self::commands_of::<Old>()
         }
     }
@@ -95,7 +97,8 @@ impl<S: StateMachine> Previous<S> {
     /// The previous version is `Old`, and `to_old` converts the state to it. Use this if you implement [`Snapshotter`]
     /// yourself, or have restructured the state.
     ///
-    /// `S` must restore the snapshots of `Old`, by itself or through [`Self::restore_with`].
+    /// `S` must restore the snapshots of `Old`, by itself or through [`Self::restore_with`], and `to_old` must then
+    /// reproduce them. So `S` keeps a field that it no longer needs until its version is active.
     #[must_use]
     pub fn converting<Old: StateMachine>(to_old: fn(&S) -> Old) -> Self {
         Self { to_old: Some(Box::new(move |state| Ok(Box::new(to_old(state))))), ..Self::commands_of::<Old>() }
@@ -117,8 +120,9 @@ impl<S: StateMachine> Previous<S> {
             commands,
             to_old: None,
             restore: S::restore,
-            fingerprint_stored: |_| None,
+            load_old: |old_state, snapshot| (**old_state).restore(snapshot),
             migrate: |_, _| {},
+            may_remove_records: false,
         }
     }
 
@@ -134,11 +138,19 @@ impl<S: StateMachine> Previous<S> {
         Self { restore, ..self }
     }
 
-    /// Calls `migrate` at the entry that activates the new version. It must be deterministic. A cluster that was
-    /// created with the new version never calls it.
+    /// Calls `migrate` when the new version is activated. A cluster that was created with that version never calls it.
+    ///
+    /// Each node also rehearses it on copies of the state, so it must be deterministic and have no other effect. The
+    /// version is not activated if a rehearsal panics, or [removes records](Self::removing_records).
     #[must_use]
     pub fn on_activation(self, migrate: fn(&mut S, &Context)) -> Self {
         Self { migrate, ..self }
+    }
+
+    /// Allows [`Self::on_activation`] to reduce the total number of elements and entries in the state's collections.
+    #[must_use]
+    pub fn removing_records(self) -> Self {
+        Self { may_remove_records: true, ..self }
     }
 
     /// Calls `read` with the state as the previous version represents it.
@@ -147,19 +159,79 @@ impl<S: StateMachine> Previous<S> {
         state: &S,
         read: impl FnOnce(&dyn Snapshotter) -> T,
     ) -> Result<T, SnapshotError> {
-        let Some(to_old) = &self.to_old else { return Ok(read(state)) };
-        let old_state =
-            to_old(state).map_err(|error| format!("it is not a state of version {}: {error}", self.version))?;
-        Ok(read(&*old_state))
+        match self.old_state_of(state)? {
+            Some(old_state) => Ok(read(&*old_state)),
+            None => Ok(read(state)),
+        }
+    }
+
+    /// Returns `None` if the state has the same format in both versions.
+    fn old_state_of(&self, state: &S) -> Result<Option<Box<dyn Snapshotter>>, SnapshotError> {
+        let Some(to_old) = &self.to_old else { return Ok(None) };
+        match to_old(state) {
+            Ok(old_state) => Ok(Some(old_state)),
+            Err(error) => Err(format!(
+                "it is not a state of version {}: {error}; check `Context::version` in `apply`, omit an empty new field \
+                 with `skip_serializing_if`, or use `Previous::converting`",
+                self.version
+            )
+            .into()),
+        }
     }
 
     /// Restores an old snapshot, and checks that the next one would not lose any of it.
     pub(in crate::machine) fn restore(&self, state: &mut S, snapshot: &[u8]) -> Result<(), SnapshotError> {
         (self.restore)(state, snapshot)?;
-        let Some(stored_fingerprint) = (self.fingerprint_stored)(snapshot) else { return Ok(()) };
-        let restored_fingerprint = self.with_old_state(state, |old_state| old_state.fingerprint())?;
-        if restored_fingerprint != Some(stored_fingerprint) {
-            return Err("`Previous::of` would lose a renamed or removed field; use `Previous::converting`".into());
+        if self.is_reproduced(state, snapshot)? {
+            return Ok(());
+        }
+
+        let converted = self.with_old_state(state, |old_state| old_state.save())??;
+        let path = encoding::first_difference(snapshot, &converted).unwrap_or_else(|| ".".into());
+        Err(format!(
+            "the conversion does not reproduce the state of version {} at `{path}`; for a renamed field use \
+             `Previous::converting`, keep a removed field until the new version is active, and check that `restore_with` \
+             and `to_old` pass on all data",
+            self.version
+        )
+        .into())
+    }
+
+    /// Whether converting `state` gives the state in an old snapshot.
+    fn is_reproduced(&self, state: &S, snapshot: &[u8]) -> Result<bool, SnapshotError> {
+        let Some(mut old_state) = self.old_state_of(state)? else { return Ok(true) };
+        if let Some(fingerprint) = (*old_state).fingerprint() {
+            (self.load_old)(&mut old_state, snapshot)?;
+            return Ok((*old_state).fingerprint() == Some(fingerprint));
+        }
+
+        // A hand-written snapshot may have the order of a hash table. One that includes the time cannot be compared.
+        let hash_of = |old_state: &dyn Snapshotter| old_state.save().map(|saved| hash_unordered(&saved));
+        let converted_hash = hash_of(&*old_state)?;
+        (self.load_old)(&mut old_state, snapshot)?;
+        let stored_hash = hash_of(&*old_state)?;
+        Ok(stored_hash == converted_hash || stored_hash != hash_of(&*old_state)?)
+    }
+
+    /// Like [`Self::activate`], but fails if the state loses data.
+    pub(in crate::machine) fn rehearse(&self, state: &mut S, context: &Context) -> Result<(), SnapshotError> {
+        if self.to_old.is_some() {
+            let snapshot = self.with_old_state(state, |old_state| old_state.save())??;
+            self.restore(state, &snapshot)?;
+        }
+
+        let count_records = |state: &S| state.fingerprint().map(|fingerprint| fingerprint.records);
+        let records_before = count_records(state);
+        (self.migrate)(state, context);
+        if let (Some(before), Some(after)) = (records_before, count_records(state))
+            && after < before
+            && !self.may_remove_records
+        {
+            return Err(format!(
+                "`on_activation` leaves {after} of the {before} records in the state's collections; if that is \
+                 intended, add `Previous::removing_records`"
+            )
+            .into());
         }
         Ok(())
     }

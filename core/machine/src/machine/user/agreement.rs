@@ -2,8 +2,13 @@
 //!
 //! Both use [`Control`] commands in the log, so they work alike under every protocol.
 //!
-//! **Versions.** Each voter announces the version of its binary. A quorum decides the first version. A later one
-//! becomes active at the entry after which all voters have announced it.
+//! **Versions.** Each voter announces the version of its binary. A quorum decides the first version. A voter
+//! announces a later one only after it has rehearsed the migration.
+//!
+//! **Activation.** The state may have changed since those rehearsals. So once all voters have announced a version, an
+//! [`Activation`] freezes the state: commands are deferred, and nothing expires. The voters rehearse again and vote. The
+//! version becomes active once a quorum has reported equal results, and any other vote cancels the activation. The log
+//! thus shows whether a migration has succeeded, and an old binary can replay one that has not.
 //!
 //! **Checks.** At the entry that opens a check, every replica computes its [`Hashes`]. The voters report theirs, and
 //! the check closes once a quorum has reported equal hashes. A replica with other hashes stops at that entry, also if
@@ -19,8 +24,8 @@ use quorumscope_base::types::{ClientId, LogIndex, NodeId, WallTime};
 use quorumscope_bft::epoch::change::{self, ChangeRequest};
 use serde::{Deserialize, Serialize};
 
-use crate::machine::StateMachine;
 use crate::machine::fingerprint::{MAX_FIELDS, Path};
+use crate::machine::{Context, StateMachine};
 
 /// The identity of a replica and of its cluster.
 #[derive(Clone, Debug)]
@@ -66,20 +71,70 @@ pub enum Control {
         /// `None` abstains, because the sender's replay differs from its own earlier results.
         hashes: Option<Hashes>,
     },
+    /// Votes in the open activation.
+    Vote {
+        /// The index of the activation.
+        activation: LogIndex,
+        /// A hash of the migrated state, or `None` if the sender cannot migrate it.
+        result: Option<u64>,
+    },
 }
 
 /// The version of a binary.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Announcement {
     pub(super) version: u32,
+    pub(super) consent: Consent,
+}
+
+/// A voter's position on activating the version that it announces.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) enum Consent {
+    Automatic,
+    /// The voter waits for the operator.
+    Withheld,
+    /// The operator has requested the activation on this voter.
+    Requested,
 }
 
 impl Announcement {
     /// The announcement of a node that runs `S`.
     #[must_use]
     pub fn for_machine<S: StateMachine>() -> Self {
-        Self { version: S::VERSION }
+        Self { version: S::VERSION, consent: Consent::Automatic }
     }
+
+    /// Makes an upgrade to this version wait for the operator.
+    #[must_use]
+    pub fn with_manual_activation(self) -> Self {
+        Self { consent: Consent::Withheld, ..self }
+    }
+}
+
+/// An open vote on the migration of a frozen state.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Activation {
+    pub(super) version: u32,
+    /// The entry that opened the vote. The rehearsals and the migration all have its index and its log time.
+    pub(super) index: LogIndex,
+    time: WallTime,
+    /// The votes so far, which are all equal.
+    pub(super) results: BTreeMap<NodeId, u64>,
+}
+
+impl Activation {
+    pub(super) fn context(&self) -> Context {
+        Context::new(self.index, self.time).with_version(self.version)
+    }
+}
+
+/// The vote that has cancelled an activation.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+struct Cancellation {
+    index: LogIndex,
+    voter: NodeId,
+    /// Whether the voter has migrated the state, but with another result than an earlier voter.
+    is_mismatch: bool,
 }
 
 /// The data that a check compares. Each scope includes the ones before it.
@@ -162,6 +217,9 @@ pub struct Agreement {
     /// The entry of the last upgrade, or 0.
     pub(super) upgraded: LogIndex,
     pub(super) announcements: BTreeMap<NodeId, Announcement>,
+    pub(super) activation: Option<Activation>,
+    /// The last cancellation since the last upgrade.
+    cancellation: Option<Cancellation>,
 
     /// A hash of the commands and outputs since the last check opened.
     pub(super) history: u64,
@@ -220,6 +278,44 @@ impl Agreement {
             return Vec::new();
         }
         self.voters().filter(|voter| self.version_of(*voter) != next_version).collect()
+    }
+
+    /// The next version, if all voters have rehearsed and announced it.
+    #[must_use]
+    pub fn ready_version(&self) -> Option<u32> {
+        let newest = self.announced_versions().last().copied();
+        let is_upgrade = self.version.is_some() && newest > self.version;
+        if is_upgrade && self.voters_blocking_upgrade().is_empty() { newest } else { None }
+    }
+
+    /// Whether the state is frozen for the vote on a migration.
+    #[must_use]
+    pub fn is_activating(&self) -> bool {
+        self.activation.is_some()
+    }
+
+    /// Whether the operator has requested the activation on `voter`, and that request is still pending.
+    #[must_use]
+    pub fn has_activation_request(&self, voter: NodeId) -> bool {
+        self.announcements.get(&voter).is_some_and(|announcement| announcement.consent == Consent::Requested)
+    }
+
+    /// The index at which an activation was last cancelled, or 0 if none was since the last upgrade.
+    #[must_use]
+    pub fn last_cancellation_index(&self) -> LogIndex {
+        self.cancellation.map_or(LogIndex::ZERO, |cancellation| cancellation.index)
+    }
+
+    /// Describes the last cancellation, with its remedy.
+    #[must_use]
+    pub fn cancellation_reason(&self) -> Option<String> {
+        let Cancellation { index, voter, is_mismatch } = self.cancellation?;
+        let cause = if is_mismatch {
+            format!("the migration has another result on {voter} than on another voter; make it deterministic")
+        } else {
+            format!("{voter} could not migrate the state; remove the cause, which its `Status::upgrade_error` names")
+        };
+        Some(format!("the activation was cancelled at index {index}, because {cause}, and call `activate_version`"))
     }
 
     /// The index of the last undecodable command that this replica skipped, or 0. Other replicas may have applied it.
@@ -309,6 +405,10 @@ impl Agreement {
         if let Some(check) = &mut self.check {
             check.reports.retain(|node, _| self.members.is_voter(*node));
         }
+        // Only a vote completes an activation, so the voters repeat theirs for the new quorum.
+        if let Some(activation) = &mut self.activation {
+            activation.results.clear();
+        }
         true
     }
 
@@ -322,7 +422,44 @@ impl Agreement {
                 }
             }
             Control::Report { check, hashes } => self.on_report(sender, *check, hashes.as_ref()),
+            Control::Vote { activation, result } => self.on_vote(sender, *activation, *result),
         }
+    }
+
+    fn on_vote(&mut self, sender: NodeId, index: LogIndex, result: Option<u64>) {
+        let Some(activation) = &mut self.activation else { return };
+        if activation.index != index || !self.members.is_voter(sender) {
+            return;
+        }
+        if let Some(result) = result
+            && activation.results.values().all(|earlier| *earlier == result)
+        {
+            activation.results.insert(sender, result);
+            return;
+        }
+
+        self.activation = None;
+        self.cancellation = Some(Cancellation { index: self.index, voter: sender, is_mismatch: result.is_some() });
+        // A Byzantine voter could otherwise freeze the state again and again.
+        for announcement in self.announcements.values_mut() {
+            announcement.consent = Consent::Withheld;
+        }
+    }
+
+    pub(super) fn open_activation(&mut self, version: u32, time: WallTime) {
+        self.activation = Some(Activation { version, index: self.index, time, results: BTreeMap::new() });
+    }
+
+    /// Ends the activation if a quorum has voted for it, and returns the context of its migration.
+    pub(super) fn complete_activation(&mut self) -> Option<Context> {
+        let activation = self.activation.as_ref()?;
+        if !self.is_quorum(|voter| activation.results.contains_key(&voter)) {
+            return None;
+        }
+        let context = activation.context();
+        self.activation = None;
+        self.cancellation = None;
+        Some(context)
     }
 
     fn on_announce(&mut self, sender: NodeId, announcement: &Announcement) {
@@ -343,20 +480,19 @@ impl Agreement {
         }
     }
 
-    /// The version that must become active now, if any.
+    /// The first version if it must become active now, or a later one whose activation must open now.
     pub(super) fn due_version(&self) -> Option<u32> {
-        let versions = self.announced_versions();
         if self.version.is_some() {
-            let newest = versions.last().copied();
-            let is_announced_by_all = newest > self.version && self.voters_blocking_upgrade().is_empty();
-            return if is_announced_by_all { newest } else { None };
+            let count_of = |consent| self.announcements.values().filter(|other| other.consent == consent).count();
+            let has_consent = count_of(Consent::Withheld) == 0 || count_of(Consent::Requested) > self.max_faulty();
+            return if has_consent && self.activation.is_none() { self.ready_version() } else { None };
         }
 
         if !self.is_quorum(|voter| self.announcements.contains_key(&voter)) {
             return None;
         }
         // Skip the lowest versions, which may be lies. The result lies between the versions of two honest voters.
-        versions.get(self.max_faulty()).copied()
+        self.announced_versions().get(self.max_faulty()).copied()
     }
 
     /// Counts the reports of the open check. Returns `None` while they decide nothing.

@@ -133,8 +133,14 @@ impl UserMachine {
         if matches!(control, Control::Announce(_))
             && let Some(version) = self.agreement.due_version()
         {
-            self.activate(Context::new(index, log_time).with_version(version));
+            match self.agreement.version {
+                Some(_) => self.agreement.open_activation(version, log_time),
+                None => self.activate(Context::new(index, log_time).with_version(version)),
+            }
+        } else if let Some(context) = self.agreement.complete_activation() {
+            self.activate(context);
         }
+        self.advance(log_time);
         self.update_checks(log_time);
     }
 
@@ -192,10 +198,9 @@ impl UserMachine {
         self.agreement.version = Some(context.version);
         self.on_state_changed();
         if old_version.is_some() {
-            self.agreement.upgraded = context.index;
+            self.agreement.upgraded = self.agreement.index;
             self.notify(StateChange::Restored);
         }
-        self.advance(context.time);
     }
 
     fn compute_hashes(&mut self, scope: Scope, log_time: WallTime) -> Hashes {

@@ -14,10 +14,10 @@ use std::path::Path;
 use quorumscope_base::entry::EntryRef;
 use quorumscope_base::protocol::ApplyResult;
 use quorumscope_base::snapshot::SnapshotMeta;
-use quorumscope_base::types::LogIndex;
+use quorumscope_base::types::{LogIndex, WallTime};
 
 use super::position::{AppliedEntry, PositionWriter, StoredState};
-use super::{StateChange, UserMachine, run_guarded, run_isolated};
+use super::{Rehearsal, StateChange, UserMachine, run_guarded, run_isolated};
 use crate::machine::RawStateMachine as _;
 use crate::machine::session::Sessions;
 use crate::machine::typed::{Database, DiskResult, ExportFn, SnapshotError};
@@ -169,6 +169,11 @@ impl DiskMachine {
         };
         let header = PositionWriter::default().next_position(self.applied, &self.sessions).value;
         Ok(PinnedState { applied: self.applied, header, export_data })
+    }
+
+    /// Like [`UserMachine::rehearse`]. A database cannot be copied, so this tests nothing.
+    pub fn rehearse(&mut self, now: WallTime) -> Rehearsal {
+        self.sessions.machine_mut().rehearse_with(now, |_, _, _| Ok(0))
     }
 
     /// Applies an entry, unless the database had it at startup. No client waits for the result of such an entry.

@@ -24,6 +24,10 @@ pub(super) trait DynStateMachine: Any + Send {
     fn check_version(&self, version: u32) -> Result<(), String>;
     /// Upgrades the state from version `old_version` to `context.version`.
     fn activate(&mut self, old_version: u32, context: &Context) -> Result<(), String>;
+    /// Like `activate`, with checks that nothing is lost and that the result can be saved. Returns a hash of it.
+    fn rehearse(&mut self, old_version: u32, context: &Context, is_signed: bool) -> Result<u64, String>;
+    /// An independent copy, or `None` if the state has a hand-written [`Snapshotter`].
+    fn copy(&self) -> Result<Option<Box<dyn DynStateMachine>>, String>;
     fn apply(&mut self, command: &[u8], context: &Context, is_signed: bool) -> Result<Execution, String>;
     fn save(&self, version: u32) -> Result<Vec<u8>, String>;
     fn save_deterministic(&self, version: u32) -> Result<Option<Vec<u8>>, String>;
@@ -61,9 +65,26 @@ impl<S: StateMachine> DynStateMachine for S {
         if let Some(database) = self.as_database_mut() {
             database.migrate(context).map_err(|error| describe_database_error("migrating its data", &error))?;
         }
-        previous.activate(self, context).map_err(|error| {
-            format!("version {} cannot be activated: {error}; correct `StateMachine::previous` and restart", S::VERSION)
-        })
+        previous.activate(self, context).map_err(|error| describe_activation_error(&error, context))
+    }
+
+    fn rehearse(&mut self, old_version: u32, context: &Context, is_signed: bool) -> Result<u64, String> {
+        if let Some(previous) = previous_formats_for::<S>(old_version)? {
+            previous.rehearse(self, context).map_err(|error| describe_activation_error(&error, context))?;
+        }
+
+        let describe =
+            |error| describe_activation_error(&format!("the migrated state cannot be saved: {error}").into(), context);
+        let is_saved = is_signed && Snapshotter::save_deterministic(self).map_err(describe)?.is_some();
+        if !is_saved {
+            Snapshotter::save(self).map_err(describe)?;
+        }
+        Ok(Snapshotter::fingerprint(self).map_or(0, |fingerprint| fingerprint.total_hash))
+    }
+
+    fn copy(&self) -> Result<Option<Box<dyn DynStateMachine>>, String> {
+        let copy = self.copy_by_serde().map_err(|error| describe_save_error(&error))?;
+        Ok(copy.map(|copy| Box::new(copy) as _))
     }
 
     fn apply(&mut self, command: &[u8], context: &Context, is_signed: bool) -> Result<Execution, String> {
@@ -155,6 +176,10 @@ fn describe_output_error(error: OutputError, context: &Context) -> String {
     }
 }
 
+fn describe_activation_error(error: &SnapshotError, context: &Context) -> String {
+    format!("version {} cannot be activated: {error}; correct `StateMachine::previous` or the data", context.version)
+}
+
 fn describe_save_error(error: &SnapshotError) -> String {
     format!("the state cannot be saved: {error}; remove that value with a command, or correct its serialization")
 }
@@ -162,9 +187,5 @@ fn describe_save_error(error: &SnapshotError) -> String {
 /// Calls `read` with the state as `version` represents it.
 fn read_in_version<S: StateMachine, T>(state: &S, version: u32, read: fn(&dyn Snapshotter) -> T) -> Result<T, String> {
     let Some(previous) = previous_formats_for::<S>(version)? else { return Ok(read(state)) };
-    previous.with_old_state(state, read).map_err(|error| {
-        format!(
-            "the state cannot be saved: {error}; check `Context::version` in `apply`, or use `Previous::converting`"
-        )
-    })
+    previous.with_old_state(state, read).map_err(|error| format!("the state cannot be saved: {error}"))
 }

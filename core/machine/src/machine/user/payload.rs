@@ -19,6 +19,9 @@ const ENCODED_OUTPUT: u8 = 0;
 const UNENCODABLE_OUTPUT: u8 = 1;
 const OVERSIZED_OUTPUT: u8 = 2;
 
+/// The result of a command that was not applied, because the state was frozen for an activation.
+pub(super) const DEFERRED_RESULT: &[u8] = &[3];
+
 /// A result must fit into one message, and every node keeps it until the client has acknowledged it.
 const MAX_OUTPUT_BYTES: usize = 4 << 20;
 
@@ -96,14 +99,23 @@ pub fn split_command(bytes: &[u8]) -> Option<(&str, &[u8])> {
 }
 
 /// Decodes the result of a command. Returns `None` if the command was skipped, because it is not one of the active
-/// version.
+/// version, or if it [was deferred](is_deferred).
 #[must_use]
 pub fn decode_output<S: StateMachine>(result: &[u8]) -> Option<Result<S::Output, EncodingError>> {
+    if is_deferred(result) {
+        return None;
+    }
     match result.split_first()? {
         (&ENCODED_OUTPUT, output) => Some(encoding::decode(output)),
         (&OVERSIZED_OUTPUT, _) => Some(Err(EncodingError::new("it is over 4 MiB; use a read for large results"))),
         _ => Some(Err(EncodingError::new("it does not survive encoding; `encoding::encode_checked` gives the reason"))),
     }
+}
+
+/// Whether a command had no effect, because a version was being activated. Its proposer should send it again afterwards.
+#[must_use]
+pub fn is_deferred(result: &[u8]) -> bool {
+    result == DEFERRED_RESULT
 }
 
 impl Control {
@@ -114,6 +126,7 @@ impl Control {
             Self::Announce(_) => "announce version",
             Self::Check { .. } => "request check",
             Self::Report { .. } => "report hash",
+            Self::Vote { .. } => "vote on migration",
         };
         postcard::to_allocvec(&(COMMAND_PREFIX, label, None::<u32>, self))
             .expect("numbers and maps always encode")

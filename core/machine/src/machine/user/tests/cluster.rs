@@ -4,9 +4,10 @@ use bytes::Bytes;
 use quorumscope_base::types::{LogIndex, MonoTime, NodeId, TimeDelta, WallTime};
 use serde::{Deserialize, Serialize};
 
+use crate::machine::user::agreement::Consent;
 use crate::machine::user::{
     Announcement, Control, Hashes, ReplicaInfo, Reporter, ReporterAction, Scope, UserMachine, encode_command,
-    encode_command_for,
+    encode_command_for, is_deferred,
 };
 use crate::machine::{Context, Previous, RawStateMachine as _, StateMachine};
 
@@ -59,7 +60,7 @@ impl StateMachine for SumV2 {
 const BYZANTINE_NODE: u32 = 3;
 
 /// The number of rounds after which the reporters must be idle.
-const MAX_ROUNDS: u32 = 20;
+const MAX_ROUNDS: u32 = 40;
 
 /// Four voters. One that is never started can lie through [`Cluster::append`].
 struct Cluster {
@@ -67,6 +68,9 @@ struct Cluster {
     log: Vec<LogEntry>,
     replicas: [Option<Replica>; 4],
     now: MonoTime,
+    is_manual: bool,
+    /// Whether the reporters' votes are lost, which keeps an activation open.
+    drops_votes: bool,
 }
 
 struct LogEntry {
@@ -90,7 +94,14 @@ impl Cluster {
     }
 
     fn new(is_byzantine: bool) -> Self {
-        Self { is_byzantine, log: Vec::new(), replicas: Default::default(), now: MonoTime(0) }
+        Self {
+            is_byzantine,
+            log: Vec::new(),
+            replicas: Default::default(),
+            now: MonoTime(0),
+            is_manual: false,
+            drops_votes: false,
+        }
     }
 
     /// Starts or restarts nodes, which replay the whole log.
@@ -101,8 +112,11 @@ impl Cluster {
             for (index, entry) in (1..).zip(&self.log) {
                 apply_entry(&mut machine, index, entry);
             }
-            let reporter =
-                Reporter::new(NodeId(node), Announcement::for_machine::<S>(), LogIndex(self.log.len() as u64));
+            let mut announcement = Announcement::for_machine::<S>();
+            if self.is_manual {
+                announcement = announcement.with_manual_activation();
+            }
+            let reporter = Reporter::new(NodeId(node), announcement, LogIndex(self.log.len() as u64));
             self.replicas[node as usize] = Some(Replica { machine, reporter });
         }
         self.run_until_idle();
@@ -131,19 +145,36 @@ impl Cluster {
                 if machine.failure().is_some() {
                     continue;
                 }
-                let action = reporter.next_action(machine.agreement(), LogIndex::ZERO, self.now);
-                if action != ReporterAction::Wait(None) {
-                    is_idle = false;
+                match reporter.next_action(machine.agreement(), LogIndex::ZERO, self.now) {
+                    ReporterAction::Wait(None) => continue,
+                    // A failed rehearsal is repeated forever.
+                    ReporterAction::Wait(Some(_))
+                        if machine.agreement().is_confirmed(Scope::State, LogIndex(u64::MAX)) =>
+                    {
+                        continue;
+                    }
+                    ReporterAction::Propose(Control::Vote { .. }) if self.drops_votes => continue,
+                    ReporterAction::Wait(Some(_)) => {}
+                    ReporterAction::Rehearse => {
+                        reporter.on_rehearsed(machine.rehearse(WallTime(0)), self.now, self.now)
+                    }
+                    ReporterAction::Propose(control) => self.append(node, control.encode()),
                 }
-                if let ReporterAction::Propose(control) = action {
-                    self.append(node, control.encode());
-                }
+                is_idle = false;
             }
             if is_idle {
                 return;
             }
         }
         panic!("the cluster never becomes idle");
+    }
+
+    fn request_activation(&mut self, nodes: &[usize]) {
+        for &node in nodes {
+            let Replica { machine, reporter } = self.replicas[node].as_mut().unwrap();
+            reporter.request_activation(machine.agreement().last_cancellation_index());
+        }
+        self.run_until_idle();
     }
 
     fn machine(&self, node: usize) -> &UserMachine {
@@ -250,7 +281,8 @@ fn difference_in_unversioned_field_is_found_and_corrected_by_upgrade() {
 fn byzantine_voter_chooses_no_version_and_blocks_no_command() {
     for version in [0, 1, u32::MAX] {
         let mut cluster = Cluster::byzantine();
-        cluster.append(BYZANTINE_NODE, Control::Announce(Announcement { version }).encode());
+        cluster
+            .append(BYZANTINE_NODE, Control::Announce(Announcement { version, consent: Consent::Automatic }).encode());
         cluster.start_nodes::<SumV1>(&[0, 1, 2]);
         assert_eq!(cluster.machine(0).version(), Some(1));
 
@@ -275,7 +307,8 @@ fn byzantine_voter_chooses_no_version_and_blocks_no_command() {
 fn upgrade_waits_for_byzantine_voter_with_higher_version() {
     let mut cluster = Cluster::byzantine();
     cluster.start_nodes::<SumV1>(&[0, 1, 2]);
-    cluster.append(BYZANTINE_NODE, Control::Announce(Announcement { version: 9 }).encode());
+    cluster
+        .append(BYZANTINE_NODE, Control::Announce(Announcement { version: 9, consent: Consent::Automatic }).encode());
     cluster.start_nodes::<SumV2>(&[0, 1, 2]);
     assert_eq!(cluster.machine(0).version(), Some(1));
     assert_eq!(cluster.machine(0).agreement().voters_blocking_upgrade(), [NodeId(3)]);
@@ -333,6 +366,8 @@ fn backup_keeps_version_and_forgets_voters() {
         NodeId(9),
         &Control::Announce(Announcement::for_machine::<SumV2>()),
     );
+    let vote = Control::Vote { activation: LogIndex(99), result: Some(0) };
+    restored.apply_control(LogIndex(100), WallTime(0), NodeId(9), &vote);
     assert_eq!(restored.version(), Some(2));
 }
 
@@ -395,4 +430,130 @@ fn nested_hash_set_fails_first_byzantine_check_until_replaced() {
     assert!(reason.contains("`.teams[0]`") && reason.contains("`BTreeSet`"), "{reason}");
     cluster.start_nodes::<Teams<std::collections::BTreeSet<u64>>>(&[0, 1, 2, 3]);
     cluster.assert_healthy();
+}
+
+/// Its migration panics if the sum is 13.
+#[derive(Default, Serialize, Deserialize)]
+struct Fragile(SumV1);
+
+impl StateMachine for Fragile {
+    type Command = Command;
+    type Output = ();
+
+    const VERSION: u32 = 2;
+
+    fn previous() -> Option<Previous<Self>> {
+        Some(Previous::<Self>::same_formats().on_activation(|state, _| assert_ne!(state.0.sum, 13)))
+    }
+
+    fn apply(&mut self, command: Command, context: &Context) {
+        self.0.apply(command, context);
+    }
+}
+
+/// Runs version 1, and upgrades all nodes to `S` with manual activation.
+fn ready_cluster<S: StateMachine + Default>(is_byzantine: bool) -> Cluster {
+    let mut cluster = Cluster { is_manual: true, ..Cluster::new(is_byzantine) };
+    cluster.start_nodes::<SumV1>(&[0, 1, 2, 3]);
+    cluster.add_and_settle(1);
+    cluster.start_nodes::<S>(&[0, 1, 2, 3]);
+    let agreement = cluster.machine(0).agreement();
+    assert_eq!((agreement.version(), agreement.ready_version()), (Some(1), Some(2)));
+    cluster
+}
+
+#[test]
+fn old_binary_replays_activation_that_failed_after_rehearsals() {
+    for is_byzantine in [false, true] {
+        let mut cluster = ready_cluster::<Fragile>(is_byzantine);
+        cluster.add_and_settle(12);
+        cluster.request_activation(&[0, 1]);
+        assert!(cluster.machine(0).agreement().cancellation_reason().unwrap().contains("could not migrate"));
+        cluster.assert_healthy();
+
+        cluster.start_nodes::<SumV1>(&[0, 1, 2, 3]);
+        cluster.add_and_settle(1);
+        cluster.assert_healthy();
+        assert_eq!(cluster.machine(0).state::<SumV1>().unwrap().sum, 14);
+
+        cluster.is_manual = false;
+        cluster.start_nodes::<Fragile>(&[0, 1, 2, 3]);
+        assert_eq!(cluster.machine(0).version(), Some(2));
+    }
+}
+
+#[test]
+fn open_activation_defers_commands_until_old_binary_cancels_it() {
+    for is_byzantine in [false, true] {
+        let mut cluster = ready_cluster::<Fragile>(is_byzantine);
+        cluster.drops_votes = true;
+        cluster.request_activation(&[0, 1]);
+        cluster.add_and_settle(12);
+        let command =
+            cluster.log.iter().rfind(|entry| Control::decode(&entry.payload).is_none()).unwrap().payload.clone();
+        let machine = &mut cluster.replicas[0].as_mut().unwrap().machine;
+        assert!(is_deferred(&machine.apply(machine.agreement().index, WallTime(0), &command)));
+
+        cluster.drops_votes = false;
+        cluster.start_nodes::<SumV1>(&[0, 1, 2, 3]);
+        cluster.add_and_settle(1);
+        cluster.assert_healthy();
+        assert_eq!(cluster.machine(0).state::<SumV1>().unwrap().sum, 2);
+    }
+}
+
+#[test]
+fn nondeterministic_migration_is_cancelled() {
+    #[derive(Default, Serialize, Deserialize)]
+    struct Random(SumV1);
+
+    impl StateMachine for Random {
+        type Command = Command;
+        type Output = ();
+
+        const VERSION: u32 = 2;
+
+        fn previous() -> Option<Previous<Self>> {
+            static CALLS: core::sync::atomic::AtomicU64 = core::sync::atomic::AtomicU64::new(0);
+            let migrate = |state: &mut Self, _: &Context| {
+                state.0.sum = CALLS.fetch_add(1, core::sync::atomic::Ordering::Relaxed);
+            };
+            Some(Previous::same_formats().on_activation(migrate))
+        }
+
+        fn apply(&mut self, command: Command, context: &Context) {
+            self.0.apply(command, context);
+        }
+    }
+
+    let mut cluster = ready_cluster::<Random>(false);
+    cluster.request_activation(&[0]);
+    assert!(cluster.machine(0).agreement().cancellation_reason().unwrap().contains("make it deterministic"));
+    assert_eq!(cluster.machine(0).version(), Some(1));
+    cluster.assert_healthy();
+}
+
+#[test]
+fn byzantine_voter_neither_requests_nor_repeats_activation() {
+    let announce = |consent| Control::Announce(Announcement { version: 2, consent }).encode();
+    let mut cluster = ready_cluster::<SumV2>(true);
+    cluster.replicas[BYZANTINE_NODE as usize] = None;
+    cluster.append(BYZANTINE_NODE, announce(Consent::Requested));
+    assert!(!cluster.machine(0).agreement().is_activating());
+
+    // Without manual activation, the voter can cancel one activation, but cannot open the next.
+    cluster.is_manual = false;
+    cluster.drops_votes = true;
+    cluster.start_nodes::<SumV2>(&[0, 1, 2]);
+    let activation = cluster.machine(0).agreement().activation.as_ref().unwrap().index;
+    cluster.append(BYZANTINE_NODE, Control::Vote { activation, result: None }.encode());
+    for consent in [Consent::Automatic, Consent::Requested] {
+        cluster.append(BYZANTINE_NODE, announce(consent));
+        cluster.run_until_idle();
+        assert!(!cluster.machine(0).agreement().is_activating());
+    }
+
+    cluster.drops_votes = false;
+    cluster.request_activation(&[0, 1]);
+    assert_eq!(cluster.machine(0).version(), Some(2));
 }

@@ -1,0 +1,243 @@
+//! A faulty migration leaves the cluster serving on the old version, and the old binary able to start.
+
+use futures_util::future::join_all;
+use serde::{Deserialize, Serialize};
+
+use crate::ProtocolKind::{self, Pbft, Raft};
+use crate::node::tests::{cluster_size, impl_queue_machine, start_confirmed_cluster, wait_for_status};
+use crate::testing::TestCluster;
+use crate::{Context, Node, Previous, Rejection, RequestError, SnapshotError, Snapshotter, StateMachine, encoding};
+
+#[derive(Default, Serialize, Deserialize)]
+struct Old {
+    jobs: Vec<u64>,
+}
+
+impl_queue_machine!(Old, |queue, job: u64| -> usize { toggle(&mut queue.jobs, job) });
+
+/// Adds a job, or removes it if it exists. Returns the number of jobs.
+fn toggle(jobs: &mut Vec<u64>, job: u64) -> usize {
+    match jobs.iter().position(|other| *other == job) {
+        Some(position) => _ = jobs.remove(position),
+        None => jobs.push(job),
+    }
+    jobs.len()
+}
+
+// The values of `FAULT`.
+const PANICS_AT_ZERO: u8 = 0;
+const FAILS: u8 = 1;
+const CONVERSION_DROPS: u8 = 2;
+const MIGRATION_DROPS: u8 = 3;
+
+#[derive(Default, Serialize, Deserialize)]
+struct New<const FAULT: u8> {
+    #[serde(alias = "jobs")]
+    pending: Vec<u64>,
+}
+
+impl<const FAULT: u8> StateMachine for New<FAULT> {
+    type Command = u64;
+    type Output = usize;
+
+    const VERSION: u32 = 2;
+
+    fn previous() -> Option<Previous<Self>> {
+        let previous = Previous::converting(|queue: &Self| Old { jobs: queue.pending.clone() });
+        Some(match FAULT {
+            PANICS_AT_ZERO => previous.on_activation(|queue, _| assert!(!queue.pending.contains(&0), "job 0")),
+            FAILS => previous.restore_with(|queue, snapshot| {
+                *queue = encoding::decode(snapshot)?;
+                if queue.pending.is_empty() { Ok(()) } else { Err("a bug".into()) }
+            }),
+            CONVERSION_DROPS => previous.restore_with(|queue, _| {
+                queue.pending.clear();
+                Ok(())
+            }),
+            _ => previous.on_activation(|queue, _| queue.pending.truncate(1)),
+        })
+    }
+
+    fn apply(&mut self, job: u64, _: &Context) -> usize {
+        toggle(&mut self.pending, job)
+    }
+
+    fn name() -> &'static str {
+        "Queue"
+    }
+}
+
+async fn upgrade_all<S: StateMachine + Default>(
+    cluster: &mut TestCluster<Old>,
+    protocol: ProtocolKind,
+) -> Vec<Node<S>> {
+    let mut nodes = Vec::new();
+    for index in 0..cluster_size(protocol).into() {
+        let node = cluster.restart_as(index, S::default).await.unwrap();
+        node.wait_until_ready().await.unwrap();
+        nodes.push(node);
+    }
+    nodes
+}
+
+/// Kills all upgraded nodes, and starts the old binary.
+async fn roll_back<S: StateMachine>(cluster: &mut TestCluster<Old>, nodes: Vec<Node<S>>, jobs: usize) {
+    let size = nodes.len();
+    join_all(nodes.into_iter().map(Node::kill)).await;
+    for index in 0..size {
+        cluster.restart(index).await.unwrap();
+    }
+    for node in cluster.running() {
+        assert_eq!(node.read(|queue| queue.jobs.len()).await, Ok(jobs));
+    }
+}
+
+/// Rolls `S` out, adds a job, and rolls back.
+async fn assert_stays_on_old_version<S>(protocol: ProtocolKind, reason: &str)
+where
+    S: StateMachine<Command = u64, Output = usize> + Default,
+{
+    let mut cluster = start_with_two_jobs(protocol).await;
+    let nodes = upgrade_all::<S>(&mut cluster, protocol).await;
+    assert_eq!(nodes[0].propose(2).await.unwrap().output, 3);
+    for node in &nodes {
+        let status = node.status().await.unwrap();
+        assert_eq!((status.version, status.ready_version), (Some(1), None));
+        assert!(status.upgrade_error.as_ref().unwrap().contains(reason), "{status:?}");
+    }
+    roll_back(&mut cluster, nodes, 3).await;
+}
+
+async fn start_with_two_jobs(protocol: ProtocolKind) -> TestCluster<Old> {
+    let cluster = start_confirmed_cluster(protocol, Old::default).await;
+    for job in 0..2 {
+        cluster.node(0).propose(job).await.unwrap();
+    }
+    cluster
+}
+
+/// The nodes have no snapshot, which these conversions would fail to restore at the start.
+#[tokio::test]
+async fn faulty_conversion_keeps_old_version() {
+    for protocol in [Raft, Pbft] {
+        assert_stays_on_old_version::<New<FAILS>>(protocol, "a bug").await;
+        assert_stays_on_old_version::<New<CONVERSION_DROPS>>(protocol, "does not reproduce").await;
+    }
+}
+
+#[tokio::test]
+async fn migration_fails_on_real_data() {
+    for protocol in [Raft, Pbft] {
+        assert_stays_on_old_version::<New<PANICS_AT_ZERO>>(protocol, "job 0").await;
+        assert_stays_on_old_version::<New<MIGRATION_DROPS>>(protocol, "leaves 1 of the").await;
+    }
+}
+
+#[tokio::test]
+async fn conversion_that_drops_data_of_snapshot_fails_start() {
+    let mut cluster = TestCluster::start(Raft, 1, Old::default).await.unwrap();
+    cluster.node(0).propose(7).await.unwrap();
+    cluster.node(0).take_snapshot().await.unwrap();
+    let error = cluster.restart_as(0, New::<CONVERSION_DROPS>::default).await.unwrap_err().to_string();
+    assert!(error.contains("does not reproduce the state of version 1 at `.jobs[0]`"), "{error}");
+    cluster.restart(0).await.unwrap();
+    assert_eq!(cluster.node(0).read(|queue| queue.jobs.clone()).await, Ok(vec![7]));
+}
+
+#[tokio::test]
+async fn failed_rehearsal_is_repeated_after_repair() {
+    let mut cluster = TestCluster::start(Raft, 1, Old::default).await.unwrap();
+    cluster.node(0).propose(0).await.unwrap();
+    let node = cluster.restart_as(0, New::<PANICS_AT_ZERO>::default).await.unwrap();
+    assert_eq!(node.propose(0).await.unwrap().output, 0);
+    wait_for_status(&node, |status| status.version == Some(2) && status.upgrade_error.is_none()).await;
+}
+
+/// The data that breaks the migration arrives after all nodes have rehearsed it.
+#[tokio::test]
+async fn manual_activation_tests_current_state() {
+    for protocol in [Raft, Pbft] {
+        let mut cluster = start_confirmed_cluster(protocol, Old::default).await;
+        for index in 0..cluster_size(protocol).into() {
+            cluster.config_mut(index).node.manual_activation = true;
+        }
+        let activate = async |nodes: &[Node<New<PANICS_AT_ZERO>>]| {
+            if protocol.is_byzantine() {
+                assert_eq!(nodes[1].activate_version().await, Ok(false));
+            }
+            nodes[0].activate_version().await
+        };
+
+        let nodes = upgrade_all(&mut cluster, protocol).await;
+        wait_for_status(&nodes[0], |status| status.ready_version == Some(2)).await;
+        nodes[0].propose(0).await.unwrap();
+        let result = activate(&nodes).await;
+        assert!(matches!(result, Err(RequestError::Rejected(Rejection::Upgrade(_)))), "{result:?}");
+        roll_back(&mut cluster, nodes, 1).await;
+        cluster.node(0).propose(0).await.unwrap();
+
+        // Commands that meet the activation are applied once, before or after it.
+        let nodes = upgrade_all(&mut cluster, protocol).await;
+        assert_eq!(nodes[0].status().await.unwrap().version, Some(1));
+        let add_jobs = async |client: u64| {
+            let node = &nodes[client as usize % nodes.len()];
+            let mut count = 0;
+            while node.status().await.unwrap().version == Some(1) {
+                count += 1;
+                node.propose(10 * count + client).await.unwrap();
+            }
+            count as usize
+        };
+        let (counts, result) = tokio::join!(join_all((0..8).map(add_jobs)), activate(&nodes));
+        assert_eq!(result, Ok(true));
+        assert_eq!(nodes[2].read(|queue| queue.pending.len()).await, Ok(counts.iter().sum()));
+    }
+}
+
+/// A state with a hand-written `Snapshotter` cannot be copied, so the node restores it after the rehearsal.
+#[tokio::test]
+async fn rehearsal_in_place_leaves_no_trace() {
+    #[derive(Default)]
+    struct HandWritten(Old);
+
+    impl Snapshotter for HandWritten {
+        fn save(&self) -> Result<Vec<u8>, SnapshotError> {
+            self.0.save()
+        }
+
+        fn restore(&mut self, snapshot: &[u8]) -> Result<(), SnapshotError> {
+            self.0.restore(snapshot)
+        }
+    }
+
+    impl StateMachine for HandWritten {
+        type Command = u64;
+        type Output = usize;
+
+        const VERSION: u32 = 2;
+
+        fn previous() -> Option<Previous<Self>> {
+            Some(Previous::<Self>::same_formats().on_activation(|queue, _| {
+                queue.0.jobs.iter_mut().for_each(|job| *job = 60 / *job + 1);
+            }))
+        }
+
+        fn apply(&mut self, job: u64, context: &Context) -> usize {
+            self.0.apply(job, context)
+        }
+
+        fn name() -> &'static str {
+            "Queue"
+        }
+    }
+
+    let mut cluster = TestCluster::start(Raft, 1, Old::default).await.unwrap();
+    for job in [5, 0] {
+        cluster.node(0).propose(job).await.unwrap();
+    }
+    let node = cluster.restart_as(0, HandWritten::default).await.unwrap();
+    assert_eq!(node.read(|queue| queue.0.jobs.clone()).await, Ok(vec![5, 0]));
+    node.propose(0).await.unwrap();
+    wait_for_status(&node, |status| status.version == Some(2)).await;
+    assert_eq!(node.read(|queue| queue.0.jobs.clone()).await, Ok(vec![13]));
+}
