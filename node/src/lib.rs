@@ -72,8 +72,8 @@ pub use node::subscription::{Expiry, Subscription, SubscriptionError, Update};
 pub use node::{Node, config, testing};
 pub use prometheus_client;
 pub use quorumscope_core::machine::{
-    Context, DiskResult, DiskStateMachine, EncodingError, Fingerprint, OnDisk, Position, Previous, SnapshotError,
-    Snapshotter, StateMachine, encoding,
+    Batch, Context, DiskResult, DiskStateMachine, EncodingError, Fingerprint, OnDisk, Position, Previous,
+    SnapshotError, Snapshotter, StateMachine, encoding,
 };
 pub use quorumscope_core::protocol::Role;
 pub use quorumscope_core::types::{LogIndex, NodeId, Term, TimeDelta, WallTime};

@@ -21,6 +21,7 @@ const MATRIX = read("wasm/package/matrix/generators.mjs") + read("wasm/package/m
 /** The Rust blocks of these pages are doctests, or Rust tests compare them with code that is compiled. */
 const RUST_GUIDES = [
   "README.md",
+  "docs/how-to/keep-state-on-disk.md",
   "docs/how-to/operate-an-application.md",
   "docs/how-to/test-a-state-machine.md",
   "docs/how-to/upgrade-a-state-machine.md",
@@ -55,7 +56,7 @@ function programExists(line) {
   const task = line.match(/^cargo xtask (\S+)/)?.[1];
   if (task) return new RegExp(`Task::${task.replaceAll("-", "")}\\b`, "i").test(read("xtask/src/main.rs"));
   const [, crate, kind, name] = line.match(/-p quorumscope-(\w+) .*--(bin|example) (\S+)/) ?? [];
-  const dir = { bench: "tests/bench", sqlite: "node/sqlite" }[crate] ?? crate;
+  const dir = { bench: "tests/bench", redb: "node/redb", sqlite: "node/sqlite" }[crate] ?? crate;
   const path = crate
     ? `${dir}/${kind === "bin" ? "src/bin" : "examples"}/${name}`
     : line.replace(/^node /, "").split(" ")[0];

@@ -11,7 +11,18 @@ mod cluster;
 #[path = "../examples/sqlite_bench/scenarios.rs"]
 mod scenarios;
 
+use quorumscope_node::testing::{DiskStateMachineTest, Rng};
 use quorumscope_node::{DiskResult, DiskStateMachine as _, ProtocolKind};
+
+#[test]
+fn sqlite_passes_test_kit() {
+    let command = |rng: &mut Rng| "a".repeat(rng.below(1_000) as usize);
+    let all_documents = |archive: &archive::Archive| -> DiskResult<Vec<(i64, String)>> {
+        let mut select = archive.db.prepare("SELECT id, text FROM documents ORDER BY id")?;
+        Ok(select.query_map([], |row| Ok((row.get(0)?, row.get(1)?)))?.collect::<Result<_, _>>()?)
+    };
+    DiskStateMachineTest::new(archive::Archive::open, command, all_documents).check();
+}
 
 #[test]
 fn sqlite_survives_kills_under_raft() -> DiskResult {

@@ -4,7 +4,6 @@ use std::cell::Cell;
 use std::fs::{self, File};
 use std::io::{self, Write};
 
-use quorumscope_core::executor::LogApplier as _;
 use quorumscope_core::machine::session::Sessions;
 use quorumscope_core::machine::user::{AppliedEntry, DiskMachine, PinnedState, UserMachine};
 use quorumscope_core::membership::Membership;
@@ -108,7 +107,6 @@ pub(super) fn retire(
     let mut machine = open_database(state, &StateDirs::prepare(&config.node.data, marker)?);
     machine.recover(marker, salvage.last.index);
     offline::replay(&mut machine, salvage)?;
-    machine.end_batch();
     write(machine.pin().map_err(NodeError::StateMachine)?)
 }
 

@@ -1,12 +1,16 @@
-//! A cluster in one process, for an application's tests.
+//! A cluster in one process, and a test of a state on disk, for an application's tests.
+
+mod disk;
 
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::path::Path;
 use std::time::Duration;
 use std::{fmt, io};
 
+pub use disk::{DiskStateMachineTest, DiskTestFailure};
 use quorumscope_core::machine::StateMachine;
 use quorumscope_core::protocol::Role;
+pub use quorumscope_core::rng::Rng;
 use quorumscope_core::types::NodeId;
 use tempfile::TempDir;
 use tokio::time::{Instant, sleep};

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use quorumscope_core::conviction::Conviction;
 use quorumscope_core::crypto::Hash256;
 use quorumscope_core::entry::{EntryRef, Proposal};
-use quorumscope_core::executor::{FrozenState, LogApplier, StopReason};
+use quorumscope_core::executor::{ApplyEntry, FrozenState, LogApplier, StopReason};
 use quorumscope_core::machine::InvalidSnapshot;
 use quorumscope_core::machine::session::Sessions;
 use quorumscope_core::machine::stream::Stream;
@@ -87,6 +87,14 @@ impl LogApplier for Machine {
 
     fn end_batch(&mut self) {
         self.state.end_batch();
+    }
+
+    fn apply_in_transaction(&mut self, apply_entries: &mut dyn FnMut(ApplyEntry<'_>)) -> bool {
+        self.state.apply_in_transaction(apply_entries)
+    }
+
+    fn before_snapshot(&mut self) {
+        self.state.before_snapshot();
     }
 
     fn read(&self, query: &[u8]) -> Bytes {

@@ -130,7 +130,7 @@ async fn retry_after_restart_is_applied_once() {
 async fn error_stops_node_and_loses_nothing() {
     let mut cluster = start_cluster(Raft, 1).await;
     let disk = SimDisk::of_node(cluster.config(0));
-    for (count, method) in (1..).zip(["begin", "apply", "expire", "commit", "sync"]) {
+    for (count, method) in (1..).zip(["begin", "apply", "expire", "store_position", "commit", "sync"]) {
         append_rows(cluster.node(0), count - 1..count).await;
         disk.state().failing_method = method;
         assert!(cluster.node(0).propose(EXPIRING_ROW).await.is_err() || method == "sync");
@@ -147,7 +147,7 @@ async fn error_stops_node_and_loses_nothing() {
     assert_mentions(cluster.restart(0).await.unwrap_err(), "open is broken");
     disk.state().failing_method = "";
     disk.state().ignores_positions = true;
-    assert_mentions(restart_until_stopped(&mut cluster).await, "`commit` must store");
+    assert_mentions(restart_until_stopped(&mut cluster).await, "`store_position` must store");
 }
 
 #[tokio::test]
@@ -305,6 +305,29 @@ async fn upgrade_migrates_once_and_rejects_old_binary() {
         node.kill().await;
     }
     assert_mentions(cluster.restart(0).await.unwrap_err(), "version 2");
+}
+
+#[tokio::test]
+async fn failed_migration_keeps_old_version() {
+    for (protocol, method) in [(Raft, "migrate"), (Paxos, "migrate with a panic")] {
+        let mut cluster = start_cluster(protocol, 3).await;
+        append_rows(cluster.node(0), 0..1).await;
+        let mut upgraded = Vec::new();
+        for index in 0..3 {
+            SimDisk::of_node(cluster.config(index)).state().failing_method = method;
+            let node = cluster.restart_as(index, ledger::<2>).await.unwrap();
+            node.propose(index as u64 + 1).await.unwrap();
+            let status = node.status().await.unwrap();
+            assert_eq!(status.version, Some(1));
+            assert_mentions(status.upgrade_error.unwrap(), &format!("{method} is broken"));
+            upgraded.push(node);
+        }
+        for (index, node) in upgraded.into_iter().enumerate() {
+            node.kill().await;
+            cluster.restart(index).await.unwrap();
+        }
+        assert_rows(&cluster, 4).await;
+    }
 }
 
 #[tokio::test]

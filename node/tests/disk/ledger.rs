@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
-use quorumscope_node::{Config, Context, DiskResult, DiskStateMachine, OnDisk, Position, Previous, WallTime};
+use quorumscope_node::{Batch, Config, Context, DiskResult, DiskStateMachine, OnDisk, Position, Previous, WallTime};
 
 /// A row with this number expires at once.
 pub const EXPIRING_ROW: u64 = u64::MAX;
@@ -72,8 +72,13 @@ impl SimDisk {
 /// Appends numbers, and returns the number of rows. Version 2 doubles each number.
 pub struct Ledger<const VERSION: u32 = 1> {
     disk: SimDisk,
-    /// Includes the open transaction.
     pub rows: Vec<u64>,
+}
+
+/// A copy of the contents, which replaces them at the commit.
+pub struct Transaction<'db> {
+    disk: &'db SimDisk,
+    contents: Contents,
 }
 
 pub fn ledger<const VERSION: u32>() -> OnDisk<Ledger<VERSION>> {
@@ -88,6 +93,7 @@ pub fn ledger<const VERSION: u32>() -> OnDisk<Ledger<VERSION>> {
 impl<const VERSION: u32> DiskStateMachine for Ledger<VERSION> {
     type Command = u64;
     type Output = u64;
+    type Transaction<'db> = Transaction<'db>;
     type Snapshot = (SimDisk, Contents);
 
     const VERSION: u32 = VERSION;
@@ -96,28 +102,33 @@ impl<const VERSION: u32> DiskStateMachine for Ledger<VERSION> {
         Ok(self.rows.is_empty())
     }
 
-    fn positions(&self) -> DiskResult<Vec<Vec<u8>>> {
-        Ok(self.disk.state().committed.positions.values().cloned().collect())
-    }
-
-    fn begin(&mut self) -> DiskResult {
-        self.disk.intercept_call("begin")
-    }
-
-    fn apply(&mut self, number: u64, context: &Context) -> DiskResult<u64> {
-        self.disk.intercept_call("apply")?;
-        self.rows.push(number * u64::from(context.version));
-        Ok(self.rows.len() as u64)
-    }
-
-    fn commit(&mut self, position: Position) -> DiskResult {
+    fn write_batch(&mut self, batch: Batch<'_, Self>) -> DiskResult {
+        self.disk.intercept_call("begin")?;
+        let contents = self.disk.state().committed.clone();
+        let mut transaction = Transaction { disk: &self.disk, contents };
+        batch.run(&mut transaction)?;
         self.disk.intercept_call("commit")?;
-        let mut state = self.disk.state();
-        state.committed.rows.clone_from(&self.rows);
-        if !state.ignores_positions {
-            state.committed.positions.insert(position.key, position.value);
+        self.rows.clone_from(&transaction.contents.rows);
+        self.disk.state().committed = transaction.contents;
+        Ok(())
+    }
+
+    fn apply(Transaction { disk, contents }: &mut Transaction<'_>, number: u64, context: &Context) -> DiskResult<u64> {
+        disk.intercept_call("apply")?;
+        contents.rows.push(number * u64::from(context.version));
+        Ok(contents.rows.len() as u64)
+    }
+
+    fn store_position(Transaction { disk, contents }: &mut Transaction<'_>, position: Position) -> DiskResult {
+        disk.intercept_call("store_position")?;
+        if !disk.state().ignores_positions {
+            contents.positions.insert(position.key, position.value);
         }
         Ok(())
+    }
+
+    fn positions(transaction: &mut Transaction<'_>) -> DiskResult<Vec<Vec<u8>>> {
+        Ok(transaction.contents.positions.values().cloned().collect())
     }
 
     fn sync(&self) -> DiskResult {
@@ -152,18 +163,20 @@ impl<const VERSION: u32> DiskStateMachine for Ledger<VERSION> {
         if VERSION == 2 { Some(Previous::commands_of::<OnDisk<Ledger<1>>>()) } else { None }
     }
 
-    fn migrate(&mut self, _: &Context) -> DiskResult {
-        self.rows.push(MIGRATION_ROW);
-        Ok(())
+    fn migrate(Transaction { disk, contents }: &mut Transaction<'_>, _: &Context) -> DiskResult {
+        contents.rows.push(MIGRATION_ROW);
+        let panics = disk.state().failing_method == "migrate with a panic";
+        assert!(!panics, "migrate with a panic is broken");
+        disk.intercept_call("migrate")
     }
 
-    fn next_expiry(&self) -> DiskResult<Option<WallTime>> {
-        let has_expiring_row = self.rows.last() == Some(&EXPIRING_ROW);
+    fn next_expiry(transaction: &mut Transaction<'_>) -> DiskResult<Option<WallTime>> {
+        let has_expiring_row = transaction.contents.rows.last() == Some(&EXPIRING_ROW);
         Ok(if has_expiring_row { Some(WallTime(0)) } else { None })
     }
 
-    fn on_expiry(&mut self, _: &Context) -> DiskResult<Vec<u64>> {
-        self.disk.intercept_call("expire")?;
-        Ok(self.rows.pop().into_iter().collect())
+    fn on_expiry(Transaction { disk, contents }: &mut Transaction<'_>, _: &Context) -> DiskResult<Vec<u64>> {
+        disk.intercept_call("expire")?;
+        Ok(contents.rows.pop().into_iter().collect())
     }
 }

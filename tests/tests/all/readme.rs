@@ -33,6 +33,11 @@ fn state_machine_guides_show_only_compiled_code() {
         include_str!("../../../node/src/node/tests/upgrade/recipes.rs"),
     );
     assert_blocks_come_from(upgrade_tests, upgrade_guide, "rust");
+    let disk_examples = concat!(
+        include_str!("../../../node/sqlite/examples/sqlite/archive.rs"),
+        include_str!("../../../node/redb/tests/redb.rs"),
+    );
+    assert_blocks_come_from(disk_examples, include_str!("../../../docs/how-to/keep-state-on-disk.md"), "rust");
 }
 
 /// rustdoc shows the tutorial too, and cannot resolve relative links. The site makes these links local again.

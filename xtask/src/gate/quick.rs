@@ -5,7 +5,7 @@
 //! out.
 
 /// The directories of the crates that only `./test all` and `./test -p` compile. `cli` depends on most of the others.
-pub const SKIPPED_CRATES: [&str; 8] = [
+pub const SKIPPED_CRATES: [&str; 9] = [
     "analyzer/core",
     "analyzer/maelstrom",
     "analyzer/page",
@@ -13,6 +13,7 @@ pub const SKIPPED_CRATES: [&str; 8] = [
     "federation/core",
     "federation/lab",
     "federation/server",
+    "node/redb",
     "node/sqlite",
 ];
 

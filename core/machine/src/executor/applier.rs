@@ -13,6 +13,9 @@ use crate::machine::session::Sessions;
 use crate::machine::stream::Stream;
 use crate::machine::{InvalidSnapshot, RawStateMachine};
 
+/// Does what [`LogApplier::apply`] does, within an open transaction.
+pub type ApplyEntry<'a> = &'a mut dyn FnMut(EntryRef<'_>) -> Option<ApplyResult>;
+
 /// Applies committed log entries. [`Sessions`] implements this trait for every [`RawStateMachine`] and deduplicates
 /// commands.
 pub trait LogApplier {
@@ -20,8 +23,19 @@ pub trait LogApplier {
     fn apply(&mut self, entry: EntryRef<'_>) -> Option<ApplyResult>;
 
     /// Called after a batch of entries, before their results are reported and before the state is read, captured or
-    /// replaced. A machine can commit a transaction here, and report an error through [`LogApplier::failure`].
+    /// replaced. A machine can report an error through [`LogApplier::failure`].
     fn end_batch(&mut self) {}
+
+    /// Lets a machine with transactions apply a whole batch in one, in place of [`LogApplier::apply`] and
+    /// [`LogApplier::end_batch`]. It calls `apply_entries` once, unless it [fails](LogApplier::failure) first.
+    ///
+    /// Any other machine does nothing, and returns `false`.
+    fn apply_in_transaction(&mut self, _apply_entries: &mut dyn FnMut(ApplyEntry<'_>)) -> bool {
+        false
+    }
+
+    /// Called before the state is captured for a snapshot that will compact the log.
+    fn before_snapshot(&mut self) {}
 
     /// Evaluates a read-only query against the current state.
     fn read(&self, query: &[u8]) -> Bytes;

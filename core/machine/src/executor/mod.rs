@@ -19,7 +19,7 @@ mod memory;
 mod on_disk;
 mod stop;
 
-pub use applier::LogApplier;
+pub use applier::{ApplyEntry, LogApplier};
 pub use cluster::MemoryCluster;
 pub use durable::{
     ApplyHook, ClientResponse, DurableExecutor, FinishedBatch, FrozenState, Hook, MAX_BACKLOG_BYTES, Outbox, Outgoing,

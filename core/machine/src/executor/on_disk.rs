@@ -6,17 +6,24 @@ use quorumscope_base::protocol::ApplyResult;
 use quorumscope_base::snapshot::Snapshot;
 use quorumscope_base::types::{Digest, WallTime};
 
-use super::LogApplier;
+use super::{ApplyEntry, LogApplier};
 use crate::machine::InvalidSnapshot;
 use crate::machine::user::DiskMachine;
 
 impl LogApplier for DiskMachine {
     fn apply(&mut self, entry: EntryRef<'_>) -> Option<ApplyResult> {
-        self.apply_entry(entry)
+        let mut result = None;
+        self.apply_batch(&mut |apply| result = apply(entry));
+        result
     }
 
-    fn end_batch(&mut self) {
-        self.commit();
+    fn apply_in_transaction(&mut self, apply_entries: &mut dyn FnMut(ApplyEntry<'_>)) -> bool {
+        self.apply_batch(apply_entries);
+        true
+    }
+
+    fn before_snapshot(&mut self) {
+        self.verify_positions();
     }
 
     fn read(&self, query: &[u8]) -> Bytes {

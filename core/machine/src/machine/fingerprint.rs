@@ -154,7 +154,7 @@ enum LeafKind {
 impl Leaf<'_> {
     fn record_count(&self) -> u64 {
         match self.kind {
-            LeafKind::Length => self.bytes.iter().fold(0, |length, byte| length << 8 | u64::from(*byte)),
+            LeafKind::Length => self.bytes.iter().fold(0, |length, byte| (length << 8) | u64::from(*byte)),
             LeafKind::Entry => 1,
             LeafKind::Name | LeafKind::Number | LeafKind::Other => 0,
         }

@@ -39,7 +39,7 @@ pub use fingerprint::Fingerprint;
 pub use quorumscope_base::snapshot::InvalidSnapshot;
 pub use rejection::CommandRejection;
 pub use typed::{
-    Context, DiskResult, DiskStateMachine, OnDisk, Position, Previous, SnapshotError, Snapshotter, StateMachine,
+    Batch, Context, DiskResult, DiskStateMachine, OnDisk, Position, Previous, SnapshotError, Snapshotter, StateMachine,
 };
 
 /// A deterministic state machine whose commands and results are bytes.

@@ -195,6 +195,25 @@ impl<S: RawStateMachine> Sessions<S> {
         &mut self.machine
     }
 
+    /// Moves the sessions to a wrapper of their state machine, or back.
+    pub(in crate::machine) fn map_machine<T>(self, wrap: impl FnOnce(S) -> T) -> Sessions<T> {
+        Sessions {
+            sessions: self.sessions,
+            owners: self.owners,
+            machine: wrap(self.machine),
+            convicted: self.convicted,
+            format: self.format,
+            idle_limit: self.idle_limit,
+            last_uses: self.last_uses,
+            deduplication_off: self.deduplication_off,
+            swallows_late: self.swallows_late,
+            any_session: self.any_session,
+            snapshots_without_sessions: self.snapshots_without_sessions,
+            subscription: self.subscription,
+            is_outcome_unknown: self.is_outcome_unknown,
+        }
+    }
+
     /// Why the node must stop, with the remedy. `None` if it can continue.
     pub fn failure(&self) -> Option<&str> {
         if self.is_outcome_unknown {

@@ -7,8 +7,8 @@ mod previous;
 
 use core::time::Duration;
 
-pub(super) use disk::{Database, ExportFn};
-pub use disk::{DiskResult, DiskStateMachine, OnDisk, Position};
+pub use disk::{Batch, DiskResult, DiskStateMachine, OnDisk, Position};
+pub(super) use disk::{Database, ExportFn, Transaction};
 pub use previous::Previous;
 use quorumscope_base::types::{LogIndex, WallTime};
 use serde::Serialize;
@@ -120,8 +120,8 @@ pub trait StateMachine: Snapshotter + Send + Sized + 'static {
     const IS_ON_DISK: bool = false;
 
     #[doc(hidden)]
-    fn try_apply(&mut self, command: Self::Command, context: &Context) -> DiskResult<Self::Output> {
-        Ok(self.apply(command, context))
+    fn in_transaction(&mut self, _work: &mut dyn FnMut(&mut dyn Transaction<Self>) -> DiskResult) -> DiskResult {
+        Err("the state machine is not an `OnDisk`".into())
     }
 
     #[doc(hidden)]

@@ -19,6 +19,7 @@ mod rehearsal;
 mod reporter;
 #[cfg(test)]
 mod tests;
+mod transaction;
 
 use core::any::Any;
 use core::fmt;
@@ -30,7 +31,7 @@ use bytes::Bytes;
 use checks::Supervision;
 pub use checks::{ReplayRecord, Supervisor};
 pub use disk::{DiskMachine, Imports, PinnedState};
-use erased::{DynStateMachine, Execution};
+use erased::{DynStateMachine, DynWriter, Execution};
 use payload::Header;
 pub use payload::{
     AdmissionError, COMMAND_PREFIX, admit, decode_command, decode_output, encode_command, encode_command_for,
@@ -41,6 +42,7 @@ use quorumscope_base::entry::{EntryRef, Tags};
 use quorumscope_base::types::{ClientId, Digest, LogIndex, WallTime};
 pub use rehearsal::Rehearsal;
 pub use reporter::{Reporter, ReporterAction};
+use transaction::Target;
 
 use super::encoding::EncodingError;
 pub use super::fingerprint::command_shapes;
@@ -87,8 +89,10 @@ pub type Observer = Box<dyn FnMut(StateChange<'_>) + Send + Sync>;
 
 /// An application's state machine with its type erased.
 pub struct UserMachine {
-    /// `None` in a copy that holds only `snapshot_cache`.
+    /// `None` in a copy that holds only `snapshot_cache`, and while a transaction borrows a state on disk.
     state: Option<Box<dyn DynStateMachine>>,
+    name: &'static str,
+    is_on_disk: bool,
     /// The snapshot of the current state. Writing a snapshot takes several passes, and the state is serialized once.
     snapshot_cache: OnceLock<Bytes>,
     agreement: Agreement,
@@ -114,8 +118,7 @@ impl UserMachine {
     /// Wraps the state that precedes the first command. `S::VERSION` is active from the start, and replicas are not
     /// compared.
     pub fn new<S: StateMachine>(state: S) -> Self {
-        let mut machine =
-            Self { next_expiry: state.next_expiry(), state: Some(Box::new(state)), ..Self::placeholder() };
+        let mut machine = Self { next_expiry: StateMachine::next_expiry(&state), ..Self::with_state(state) };
         machine.agreement.version = Some(S::VERSION);
         machine
     }
@@ -125,13 +128,16 @@ impl UserMachine {
     pub fn in_cluster<S: StateMachine>(state: S, replica: ReplicaInfo) -> Self {
         let agreement = Agreement::new(&replica, None);
         Self {
-            state: Some(Box::new(state)),
             agreement,
             is_signed: replica.is_byzantine,
             replica: Some(replica),
             has_unpublished_changes: true,
-            ..Self::placeholder()
+            ..Self::with_state(state)
         }
+    }
+
+    fn with_state<S: StateMachine>(state: S) -> Self {
+        Self { state: Some(Box::new(state)), name: S::name(), is_on_disk: S::IS_ON_DISK, ..Self::placeholder() }
     }
 
     /// A machine without a state, for interfaces that need a value that they never use.
@@ -139,6 +145,8 @@ impl UserMachine {
     pub fn placeholder() -> Self {
         Self {
             state: None,
+            name: "",
+            is_on_disk: false,
             snapshot_cache: OnceLock::new(),
             agreement: Agreement::default(),
             replica: None,
@@ -255,7 +263,57 @@ impl UserMachine {
         })
     }
 
-    fn apply_command(&mut self, context: Context, payload: &[u8]) -> Option<Bytes> {
+    /// See [`RawStateMachine::observe_entry`].
+    fn observe_entry_in(&mut self, target: &mut Target<'_>, entry: &EntryRef<'_>) {
+        self.verify_replay();
+        self.agreement.index = entry.index;
+        self.client = entry.client;
+        if self.replica.is_some() && self.agreement.track_members(entry) {
+            self.advance_in(target, entry.log_time);
+            self.update_checks(entry.log_time);
+        }
+    }
+
+    /// See [`RawStateMachine::apply`].
+    fn apply_in(&mut self, target: &mut Target<'_>, index: LogIndex, log_time: WallTime, command: &[u8]) -> Bytes {
+        self.agreement.index = index;
+        self.advance_in(target, log_time);
+        if let Some(control) = Control::decode(command) {
+            if let Some(replica) = &self.replica
+                && let Some(sender) = (replica.sender_of)(self.client)
+            {
+                self.apply_control_in(target, log_time, sender, &control);
+            }
+            return Bytes::new();
+        }
+
+        let Some(version) = self.version() else { return Bytes::new() };
+        let result = self.apply_command(target, Context::new(index, log_time).with_version(version), command);
+        // The leader appends no tick for an expiry that log time has already reached.
+        self.advance_in(target, log_time);
+        result.unwrap_or_default()
+    }
+
+    /// See [`RawStateMachine::advance`].
+    fn advance_in(&mut self, target: &mut Target<'_>, log_time: WallTime) {
+        let Some(expiry) = RawStateMachine::next_expiry(self) else { return };
+        let Some(version) = self.version() else { return };
+        if log_time < expiry {
+            return;
+        }
+
+        let context = Context::new(self.agreement.index, log_time).with_version(version);
+        let Some(results) = self.write(target, format_args!("expiring data"), |writer| writer.expire(&context)) else {
+            return;
+        };
+        // An expiry that stays due would make the entries of each check cause another.
+        if self.next_expiry != Some(expiry) {
+            self.on_state_changed();
+        }
+        self.notify(StateChange::Expired { context, results: &results });
+    }
+
+    fn apply_command(&mut self, target: &mut Target<'_>, context: Context, payload: &[u8]) -> Option<Bytes> {
         let Some((Header { version: Some(version), .. }, command)) = payload::split_header(payload) else {
             self.on_undecodable(&EncodingError::new("it is not an application's command"));
             return None;
@@ -268,8 +326,8 @@ impl UserMachine {
         }
 
         let is_signed = self.is_signed;
-        let apply = |state: &mut dyn DynStateMachine| state.apply(command, &context, is_signed);
-        match self.modify_state(format_args!("applying entry {}", context.index), apply)? {
+        let apply = |writer: &mut dyn DynWriter| writer.apply(command, &context, is_signed);
+        match self.write(target, format_args!("applying entry {}", context.index), apply)? {
             Execution::Applied { result, output_hash } => {
                 let history_with_command = extend_hash(self.agreement.history, payload);
                 self.agreement.history = combine_hashes(history_with_command, output_hash);
@@ -294,7 +352,7 @@ impl UserMachine {
             self.has_unpublished_changes = true;
             return self.on_state_changed();
         }
-        let name = self.state.as_deref().map_or("", DynStateMachine::name);
+        let name = self.name;
         self.fail(format!(
             "this version of {name} cannot decode the command in entry {index}: {error}; the log is intact, so restart \
              the node with the version that proposed the command"
@@ -323,7 +381,23 @@ impl UserMachine {
         run_guarded(&self.failure, format_args!("{action}"), || call(state))
     }
 
-    /// Calls application code that changes the state. `action` describes the call in a failure message.
+    /// Calls application code that applies part of an entry. `action` describes the call in a failure message.
+    fn write<T>(
+        &mut self,
+        target: &mut Target<'_>,
+        action: fmt::Arguments<'_>,
+        call: impl FnOnce(&mut dyn DynWriter) -> Result<T, String>,
+    ) -> Option<T> {
+        let Target::Transaction(transaction) = target else { return self.modify_state(action, |state| call(state)) };
+        let (value, next_expiry) = run_guarded(&self.failure, action, || {
+            let value = call(*transaction)?;
+            Ok((value, transaction.next_expiry()?))
+        })?;
+        self.next_expiry = next_expiry;
+        Some(value)
+    }
+
+    /// Calls application code that changes a state in memory. `action` describes the call in a failure message.
     fn modify_state<T>(
         &mut self,
         action: fmt::Arguments<'_>,
@@ -333,7 +407,7 @@ impl UserMachine {
         self.snapshot_cache.take();
         let (value, next_expiry) = run_guarded(&self.failure, action, || {
             let value = call(state)?;
-            Ok((value, state.next_expiry()))
+            Ok((value, state.next_expiry()?))
         })?;
         self.next_expiry = next_expiry;
         Some(value)
@@ -409,32 +483,11 @@ fn panic_message(panic: &(dyn Any + Send)) -> &str {
 
 impl RawStateMachine for UserMachine {
     fn observe_entry(&mut self, entry: &EntryRef<'_>) {
-        self.verify_replay();
-        self.agreement.index = entry.index;
-        self.client = entry.client;
-        if self.replica.is_some() && self.agreement.track_members(entry) {
-            self.advance(entry.log_time);
-            self.update_checks(entry.log_time);
-        }
+        self.observe_entry_in(&mut Target::Memory, entry);
     }
 
     fn apply(&mut self, index: LogIndex, log_time: WallTime, command: &[u8]) -> Bytes {
-        self.agreement.index = index;
-        self.advance(log_time);
-        if let Some(control) = Control::decode(command) {
-            if let Some(replica) = &self.replica
-                && let Some(sender) = (replica.sender_of)(self.client)
-            {
-                self.apply_control(index, log_time, sender, &control);
-            }
-            return Bytes::new();
-        }
-
-        let Some(version) = self.version() else { return Bytes::new() };
-        let result = self.apply_command(Context::new(index, log_time).with_version(version), command);
-        // The leader appends no tick for an expiry that log time has already reached.
-        self.advance(log_time);
-        result.unwrap_or_default()
+        self.apply_in(&mut Target::Memory, index, log_time, command)
     }
 
     fn end_batch(&mut self) {
@@ -483,21 +536,7 @@ impl RawStateMachine for UserMachine {
     }
 
     fn advance(&mut self, log_time: WallTime) {
-        let Some(expiry) = self.next_expiry() else { return };
-        let Some(version) = self.version() else { return };
-        if log_time < expiry {
-            return;
-        }
-
-        let context = Context::new(self.agreement.index, log_time).with_version(version);
-        let Some(results) = self.modify_state(format_args!("expiring data"), |state| Ok(state.expire(&context))) else {
-            return;
-        };
-        // An expiry that stays due would make the entries of each check cause another.
-        if self.next_expiry != Some(expiry) {
-            self.on_state_changed();
-        }
-        self.notify(StateChange::Expired { context, results: &results });
+        self.advance_in(&mut Target::Memory, log_time);
     }
 
     fn next_expiry(&self) -> Option<WallTime> {

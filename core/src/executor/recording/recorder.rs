@@ -127,10 +127,8 @@ impl<P: Recordable, C: Clock, M: LogApplier> Hook<P, M> for Recorder<C> {
 
 impl<M: LogApplier> ApplyHook<M> for LiveApplier {
     /// Discards the results of the entries that are replayed at startup, which could be larger than the log.
-    fn apply(&mut self, machine: &mut M, entry: EntryRef<'_>) -> Option<ApplyResult> {
-        let result = machine.apply(entry);
-        let is_new = entry.index > self.last_replayed.index || entry.term > self.last_replayed.term;
-        if is_new { result } else { None }
+    fn needs_result(&self, entry: &EntryRef<'_>) -> bool {
+        entry.index > self.last_replayed.index || entry.term > self.last_replayed.term
     }
 
     fn restore(&mut self, machine: &mut M, snapshot: &Snapshot) -> Result<(), InvalidSnapshot> {

@@ -3,8 +3,8 @@
 use std::io::{BufRead, Write};
 use std::path::{Path, PathBuf};
 
-use quorumscope_node::{Context, DiskResult, DiskStateMachine, Position};
-use rusqlite::Connection;
+use quorumscope_node::{Batch, Context, DiskResult, DiskStateMachine, Position};
+use rusqlite::{Connection, Transaction};
 
 /// With `synchronous = NORMAL`, a power loss may undo the last transactions. The node repeats them from its log.
 /// SQLite reads its whole write-ahead log after a crash, so the next two settings keep that short.
@@ -39,6 +39,7 @@ impl DiskStateMachine for Archive {
     type Command = String;
     /// The document's ID.
     type Output = i64;
+    type Transaction<'db> = Transaction<'db>;
     /// A second connection, in a read transaction.
     type Snapshot = Connection;
 
@@ -46,23 +47,26 @@ impl DiskStateMachine for Archive {
         Ok(!self.db.prepare("SELECT 1 FROM documents")?.exists([])?)
     }
 
-    fn positions(&self) -> DiskResult<Vec<Vec<u8>>> {
-        let mut select = self.db.prepare("SELECT value FROM positions")?;
+    /// Dropping the transaction rolls it back.
+    fn write_batch(&mut self, batch: Batch<'_, Self>) -> DiskResult {
+        let mut transaction = self.db.transaction()?;
+        batch.run(&mut transaction)?;
+        Ok(transaction.commit()?)
+    }
+
+    fn apply(transaction: &mut Transaction<'_>, text: String, _: &Context) -> DiskResult<i64> {
+        transaction.execute("INSERT INTO documents (text) VALUES (?)", [text])?;
+        Ok(transaction.last_insert_rowid())
+    }
+
+    fn store_position(transaction: &mut Transaction<'_>, position: Position) -> DiskResult {
+        transaction.execute("REPLACE INTO positions VALUES (?, ?)", (position.key, position.value))?;
+        Ok(())
+    }
+
+    fn positions(transaction: &mut Transaction<'_>) -> DiskResult<Vec<Vec<u8>>> {
+        let mut select = transaction.prepare("SELECT value FROM positions")?;
         Ok(select.query_map([], |row| row.get(0))?.collect::<Result<_, _>>()?)
-    }
-
-    fn begin(&mut self) -> DiskResult {
-        Ok(self.db.execute_batch("BEGIN")?)
-    }
-
-    fn apply(&mut self, text: String, _: &Context) -> DiskResult<i64> {
-        self.db.execute("INSERT INTO documents (text) VALUES (?)", [text])?;
-        Ok(self.db.last_insert_rowid())
-    }
-
-    fn commit(&mut self, position: Position) -> DiskResult {
-        self.db.execute("REPLACE INTO positions VALUES (?, ?)", (position.key, position.value))?;
-        Ok(self.db.execute_batch("COMMIT")?)
     }
 
     /// Commits a trivial write with an fsync. A checkpoint would not do: it may skip the fsync while a snapshot is open.

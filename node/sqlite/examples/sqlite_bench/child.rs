@@ -7,7 +7,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
-use quorumscope_node::{Config, Context, DiskResult, DiskStateMachine, Handle, Node, NodeId, OnDisk, Position};
+use quorumscope_node::{Batch, Config, Context, DiskResult, DiskStateMachine, Handle, Node, NodeId, OnDisk, Position};
+use rusqlite::Transaction;
 use rustix::process::{Signal, getpid, kill_process};
 use serde::{Deserialize, Serialize};
 use tokio::task::JoinSet;
@@ -147,28 +148,38 @@ pub struct ObservedArchive {
     kill_at: Option<KillPoint>,
 }
 
+pub struct ObservedTransaction<'db> {
+    inner: Transaction<'db>,
+    kill_at: &'db mut Option<KillPoint>,
+    has_applied: bool,
+}
+
 impl DiskStateMachine for ObservedArchive {
     type Command = String;
     type Output = i64;
+    type Transaction<'db> = ObservedTransaction<'db>;
     type Snapshot = <Archive as DiskStateMachine>::Snapshot;
 
     fn is_empty(&self) -> DiskResult<bool> {
         self.archive.is_empty()
     }
 
-    fn positions(&self) -> DiskResult<Vec<Vec<u8>>> {
-        self.archive.positions()
-    }
-
-    fn begin(&mut self) -> DiskResult {
-        self.archive.begin()?;
-        print_event(&Event::Entered(Phase::Apply));
+    fn write_batch(&mut self, batch: Batch<'_, Self>) -> DiskResult {
+        let inner = self.archive.db.transaction()?;
+        let mut transaction = ObservedTransaction { inner, kill_at: &mut self.kill_at, has_applied: false };
+        batch.run(&mut transaction)?;
+        transaction.inner.commit()?;
+        print_event(&Event::Entered(Phase::Idle));
         Ok(())
     }
 
-    fn apply(&mut self, text: String, context: &Context) -> DiskResult<i64> {
-        let id = self.archive.apply(text, context)?;
-        if let Some(KillPoint::Apply { commands }) = &mut self.kill_at {
+    fn apply(transaction: &mut ObservedTransaction<'_>, text: String, context: &Context) -> DiskResult<i64> {
+        if !transaction.has_applied {
+            transaction.has_applied = true;
+            print_event(&Event::Entered(Phase::Apply));
+        }
+        let id = Archive::apply(&mut transaction.inner, text, context)?;
+        if let Some(KillPoint::Apply { commands }) = transaction.kill_at {
             if *commands == 0 {
                 kill_process(getpid(), Signal::KILL)?;
             }
@@ -177,10 +188,12 @@ impl DiskStateMachine for ObservedArchive {
         Ok(id)
     }
 
-    fn commit(&mut self, position: Position) -> DiskResult {
-        self.archive.commit(position)?;
-        print_event(&Event::Entered(Phase::Idle));
-        Ok(())
+    fn store_position(transaction: &mut ObservedTransaction<'_>, position: Position) -> DiskResult {
+        Archive::store_position(&mut transaction.inner, position)
+    }
+
+    fn positions(transaction: &mut ObservedTransaction<'_>) -> DiskResult<Vec<Vec<u8>>> {
+        Archive::positions(&mut transaction.inner)
     }
 
     fn sync(&self) -> DiskResult {

@@ -6,7 +6,7 @@
 mod bootstrap;
 mod votes;
 
-use quorumscope_core::executor::LogApplier;
+use quorumscope_core::executor::{ApplyEntry, LogApplier};
 use quorumscope_core::recovery::Salvage;
 use quorumscope_core::snapshot::{Snapshot, SnapshotMeta};
 use quorumscope_core::storage::DiskImage;
@@ -110,10 +110,15 @@ pub fn replay(machine: &mut dyn LogApplier, salvage: &Salvage) -> Result<Snapsho
         install(machine, snapshot)?;
     }
     for batch in salvage.entries.chunks(REPLAY_BATCH_ENTRIES) {
-        for entry in batch {
-            machine.apply(entry.borrowed());
+        let mut apply_entries = |apply: ApplyEntry<'_>| {
+            for entry in batch {
+                apply(entry.borrowed());
+            }
+        };
+        if !machine.apply_in_transaction(&mut apply_entries) {
+            apply_entries(&mut |entry| machine.apply(entry));
+            machine.end_batch();
         }
-        machine.end_batch();
         check_failure(machine)?;
     }
     Ok(SnapshotMeta {

@@ -10,11 +10,12 @@
 
 use std::collections::VecDeque;
 
-use quorumscope_base::protocol::Protocol;
+use quorumscope_base::entry::EntryRef;
+use quorumscope_base::protocol::{ApplyResult, Protocol};
 use quorumscope_base::types::LogIndex;
 
 use super::frozen::StateSource;
-use super::tasks::{MachineTask, TaskOutput};
+use super::tasks::{MachineTask, TaskOutput, apply_entries};
 use super::{ApplyHook, DurableExecutor, Hook};
 use crate::executor::LogApplier;
 
@@ -73,17 +74,21 @@ impl TaskQueue {
         let freed_bytes = std::mem::take(&mut self.discarded_bytes);
         let mut batch =
             FinishedBatch { entries: 0, applied: None, has_failed: false, outputs: Vec::new(), freed_bytes };
-        while let Some(mut task) = self.tasks.pop_front() {
-            let mut applied_count = 0;
-            let mut may_continue = false;
-            let mut output = task.run(machine, hook, || {
-                applied_count += 1;
-                may_continue = !should_stop();
-                !may_continue
+        if matches!(self.tasks.front(), Some(MachineTask::Apply { .. })) {
+            let has_transactions = machine.apply_in_transaction(&mut |apply| {
+                let apply = |entry: EntryRef<'_>| {
+                    let result = apply(entry);
+                    if hook.needs_result(&entry) { result } else { None }
+                };
+                self.run_apply_tasks(&mut batch, apply, &mut should_stop);
             });
-
+            if !has_transactions {
+                self.run_apply_tasks(&mut batch, |entry| hook.apply(machine, entry), should_stop);
+                machine.end_batch();
+            }
+        } else if let Some(task) = self.tasks.pop_front() {
+            let mut output = task.run(machine, hook);
             match &mut output {
-                TaskOutput::Apply(applied) => batch.applied = Some(applied.through),
                 TaskOutput::Restore(Ok(snapshot)) => batch.applied = Some(snapshot.meta.index),
                 TaskOutput::Restore(Err(_)) => batch.has_failed = true,
                 // The executor could not fall back on the machine if its log no longer allowed a replay.
@@ -92,32 +97,45 @@ impl TaskQueue {
                         *state = Some(StateSource::serialize(machine));
                     }
                 }
-                TaskOutput::Project(..) | TaskOutput::Read { .. } => {}
+                TaskOutput::Apply(_) | TaskOutput::Project(..) | TaskOutput::Read { .. } => {}
             }
             batch.outputs.push(output);
-            batch.entries += applied_count as u64;
             batch.freed_bytes += task.bytes();
-
-            // Put back the entries that an interrupted task has left out.
-            if let MachineTask::Apply { entries, through } = &mut task
-                && batch.applied != Some(*through)
-            {
-                entries.skip(applied_count);
-                batch.freed_bytes -= task.bytes();
-                self.tasks.push_front(task);
-            }
-
-            let is_next_apply = matches!(self.tasks.front(), Some(MachineTask::Apply { .. }));
-            if !may_continue || !is_next_apply {
-                break;
-            }
-        }
-
-        if batch.entries > 0 {
-            machine.end_batch();
         }
         batch.has_failed |= machine.failure().is_some();
         batch
+    }
+
+    /// Applies the entries at the front of the queue, until `should_stop` returns true or another kind of task follows.
+    fn run_apply_tasks<M>(
+        &mut self,
+        batch: &mut FinishedBatch<M>,
+        mut apply: impl FnMut(EntryRef<'_>) -> Option<ApplyResult>,
+        mut should_stop: impl FnMut() -> bool,
+    ) {
+        let mut is_stopped = false;
+        while !is_stopped && let Some(task) = self.tasks.front_mut() {
+            let task_bytes = task.bytes();
+            let MachineTask::Apply { entries, through } = task else { return };
+            let mut applied_count = 0;
+            let applied = apply_entries(entries, *through, &mut apply, || {
+                applied_count += 1;
+                is_stopped = should_stop();
+                is_stopped
+            });
+
+            // An interrupted task keeps the entries that it has left out.
+            if applied.through == *through {
+                self.tasks.pop_front();
+                batch.freed_bytes += task_bytes;
+            } else {
+                entries.skip(applied_count);
+                batch.freed_bytes += task_bytes - task.bytes();
+            }
+            batch.entries += applied_count as u64;
+            batch.applied = Some(applied.through);
+            batch.outputs.push(TaskOutput::Apply(applied));
+        }
     }
 
     /// A restore discards the changes directly before it. A slow follower thereby catches up, and does not hold one

@@ -42,7 +42,15 @@ pub trait ApplyHook<M: LogApplier> {
     /// Applies one entry. Returns its result, unless no client can be waiting for it.
     #[inline]
     fn apply(&mut self, machine: &mut M, entry: EntryRef<'_>) -> Option<ApplyResult> {
-        machine.apply(entry)
+        let result = machine.apply(entry);
+        if self.needs_result(&entry) { result } else { None }
+    }
+
+    /// Whether a client can be waiting for the result of `entry`. A batch
+    /// [in a transaction](LogApplier::apply_in_transaction) calls only this method, and not [`Self::apply`].
+    #[inline]
+    fn needs_result(&self, _entry: &EntryRef<'_>) -> bool {
+        true
     }
 
     /// Replaces the machine's state with a snapshot.

@@ -75,23 +75,19 @@ impl MachineTask {
         ITEM_OVERHEAD_BYTES + payload_bytes
     }
 
-    /// Runs the task. `should_stop` is called after each entry, and the remaining entries are left out once it returns
-    /// true.
     #[inline]
-    pub(super) fn run<M: LogApplier>(
-        &self,
-        machine: &mut M,
-        hook: &mut impl ApplyHook<M>,
-        should_stop: impl FnMut() -> bool,
-    ) -> TaskOutput<M> {
+    pub(super) fn run<M: LogApplier>(&self, machine: &mut M, hook: &mut impl ApplyHook<M>) -> TaskOutput<M> {
         match self {
             Self::Apply { entries, through } => {
-                TaskOutput::Apply(apply_entries(entries, *through, machine, hook, should_stop))
+                TaskOutput::Apply(apply_entries(entries, *through, |entry| hook.apply(machine, entry), || false))
             }
             Self::Restore(snapshot) => {
                 TaskOutput::Restore(hook.restore(machine, snapshot).map(|()| Arc::clone(snapshot)))
             }
-            Self::Snapshot => TaskOutput::Snapshot(StateSource::capture(machine)),
+            Self::Snapshot => {
+                machine.before_snapshot();
+                TaskOutput::Snapshot(StateSource::capture(machine))
+            }
             &Self::Checkpoint { is_final } => {
                 let state = machine.checkpoint().map(StateSource::Tree).or_else(|| StateSource::capture(machine));
                 TaskOutput::Checkpoint { state, is_final }
@@ -110,12 +106,12 @@ impl MachineTask {
     }
 }
 
+/// `should_stop` is called after each entry, and the remaining entries are left out once it returns true.
 #[inline]
-fn apply_entries<M: LogApplier>(
+pub(super) fn apply_entries(
     entries: &Entries,
     through: LogIndex,
-    machine: &mut M,
-    hook: &mut impl ApplyHook<M>,
+    mut apply: impl FnMut(EntryRef<'_>) -> Option<ApplyResult>,
     mut should_stop: impl FnMut() -> bool,
 ) -> AppliedEntries {
     let mut applied = AppliedEntries { through, ..AppliedEntries::default() };
@@ -126,7 +122,7 @@ fn apply_entries<M: LogApplier>(
                 return;
             }
             applied.log_time = applied.log_time.max(entry.log_time);
-            if let Some(result) = hook.apply(machine, entry) {
+            if let Some(result) = apply(entry) {
                 applied.results.push(result);
             }
             if entry.kind == EntryKind::Configuration
@@ -246,7 +242,7 @@ impl<P: Protocol, M: LogApplier, H: Hook<P, M>> DurableExecutor<P, M, H> {
     }
 
     fn run_task(&mut self, task: &MachineTask) -> Result<(), StopReason> {
-        let output = task.run(&mut self.machine, &mut self.hook, || false);
+        let output = task.run(&mut self.machine, &mut self.hook);
         if let TaskOutput::Apply(_) = output {
             self.machine.end_batch();
         }

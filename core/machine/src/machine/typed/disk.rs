@@ -1,6 +1,5 @@
 //! The interface for an application that keeps its state in a database.
 
-use core::cell::OnceCell;
 use core::fmt;
 use core::ops::Deref;
 use std::io::{BufRead, Write};
@@ -12,7 +11,7 @@ use serde::de::DeserializeOwned;
 
 use super::{Context, Previous, SnapshotError, Snapshotter, StateMachine, short_type_name};
 
-/// The result of a call into a [`DiskStateMachine`]. An error stops the node, and leaves its log intact.
+/// The result of a call into a [`DiskStateMachine`].
 pub type DiskResult<T = ()> = Result<T, SnapshotError>;
 
 /// Records how far a [`DiskStateMachine`] has applied the log, and the results that a retry may still need.
@@ -26,19 +25,25 @@ pub struct Position {
 
 /// A replicated state in a database, which may be larger than memory. It runs under Raft and Paxos, as [`OnDisk`].
 ///
-/// Each batch of commands is one transaction: [`begin`](Self::begin), [`apply`](Self::apply) for each command, and
-/// [`commit`](Self::commit). After a restart, the node continues after the last committed batch. As in a
-/// [`StateMachine`], all changes must be deterministic. Nothing else may change the data.
+/// Each batch of commands is one call of [`write_batch`](Self::write_batch), which owns its transaction. After a restart,
+/// the node continues after the last committed batch. As in a [`StateMachine`], all changes must be deterministic, and
+/// they must not depend on where a batch ends. Nothing else may change the data.
+///
+/// `quorumscope_node::testing::DiskStateMachineTest` checks an implementation against these rules.
 ///
 /// # Errors
-/// An error or a panic stops the node, except in [`snapshot`](Self::snapshot) and [`export`](Self::export). An open
-/// transaction is then dropped without a commit. To reject a command, return an [`Output`](Self::Output) that says so.
+/// An error or a panic stops the node, except in [`snapshot`](Self::snapshot), in [`export`](Self::export), and in a
+/// rehearsal of [`migrate`](Self::migrate). To reject a command, return an [`Output`](Self::Output) that says so.
 pub trait DiskStateMachine: Send + Sized + 'static {
     /// See [`StateMachine::Command`].
     type Command: Serialize + DeserializeOwned;
 
     /// See [`StateMachine::Output`]. Replicas compare their outputs, not their databases.
     type Output: Serialize + DeserializeOwned;
+
+    /// An open write transaction, with whatever else the commands need. It may borrow from the database. Reads through it
+    /// must see its earlier changes.
+    type Transaction<'db>;
 
     /// A view of the data that later transactions do not change.
     type Snapshot: Send + 'static;
@@ -49,18 +54,25 @@ pub trait DiskStateMachine: Send + Sized + 'static {
     /// Whether the database has no data. A node refuses data without a position, because its peers would lack it.
     fn is_empty(&self) -> DiskResult<bool>;
 
+    /// Begins a transaction, passes it to [`Batch::run`], and commits it atomically. No fsync is needed: a crash may undo
+    /// any number of the last transactions since [`sync`](Self::sync).
+    ///
+    /// If `run` fails, roll the transaction back and return that error. The node does this on purpose, to read the
+    /// positions and to rehearse a migration, and then continues with the same database.
+    fn write_batch(&mut self, batch: Batch<'_, Self>) -> DiskResult;
+
+    /// Applies a committed command.
+    fn apply(
+        transaction: &mut Self::Transaction<'_>,
+        command: Self::Command,
+        context: &Context,
+    ) -> DiskResult<Self::Output>;
+
+    /// Stores `position` under its key, in the same transaction as the data.
+    fn store_position(transaction: &mut Self::Transaction<'_>, position: Position) -> DiskResult;
+
     /// Returns the [value](Position::value) of every stored position, in any order.
-    fn positions(&self) -> DiskResult<Vec<Vec<u8>>>;
-
-    /// Begins a transaction.
-    fn begin(&mut self) -> DiskResult;
-
-    /// Applies a committed command within the transaction. It must see the changes of the commands before it.
-    fn apply(&mut self, command: Self::Command, context: &Context) -> DiskResult<Self::Output>;
-
-    /// Stores `position` within the transaction, and commits it atomically. No fsync is needed: a crash may undo any
-    /// number of the last transactions since [`sync`](Self::sync).
-    fn commit(&mut self, position: Position) -> DiskResult;
+    fn positions(transaction: &mut Self::Transaction<'_>) -> DiskResult<Vec<Vec<u8>>>;
 
     /// Makes all committed transactions survive a power loss. The node then compacts its log.
     fn sync(&self) -> DiskResult;
@@ -83,9 +95,11 @@ pub trait DiskStateMachine: Send + Sized + 'static {
         None
     }
 
-    /// Migrates the data, within the transaction that activates this version. A cluster that was created with this
-    /// version never calls it.
-    fn migrate(&mut self, _context: &Context) -> DiskResult {
+    /// Migrates the data when this version is activated. A cluster that was created with this version never calls it.
+    ///
+    /// Each node first rehearses it in transactions that are rolled back. An error there keeps the old version active,
+    /// so verify the result here, for example by counting rows.
+    fn migrate(_transaction: &mut Self::Transaction<'_>, _context: &Context) -> DiskResult {
         Ok(())
     }
 
@@ -101,26 +115,50 @@ pub trait DiskStateMachine: Send + Sized + 'static {
     }
 
     /// See [`StateMachine::next_expiry`].
-    fn next_expiry(&self) -> DiskResult<Option<WallTime>> {
+    fn next_expiry(_transaction: &mut Self::Transaction<'_>) -> DiskResult<Option<WallTime>> {
         Ok(None)
     }
 
-    /// Removes everything that expires at or before `context.time`, within the transaction. Subscribers receive the
-    /// returned outputs.
-    fn on_expiry(&mut self, _context: &Context) -> DiskResult<Vec<Self::Output>> {
+    /// Removes everything that expires at or before `context.time`. Subscribers receive the returned outputs.
+    fn on_expiry(_transaction: &mut Self::Transaction<'_>, _context: &Context) -> DiskResult<Vec<Self::Output>> {
         Ok(Vec::new())
+    }
+}
+
+/// The node's work within one transaction of [`DiskStateMachine::write_batch`].
+#[must_use = "call `run` with an open transaction"]
+pub struct Batch<'a, D: DiskStateMachine> {
+    work: &'a mut dyn FnMut(&mut D::Transaction<'_>) -> DiskResult,
+}
+
+impl<'a, D: DiskStateMachine> Batch<'a, D> {
+    /// Creates a batch that calls `work`, for a test or for a state machine that wraps another.
+    pub fn new(work: &'a mut dyn FnMut(&mut D::Transaction<'_>) -> DiskResult) -> Self {
+        Self { work }
+    }
+
+    /// Applies the batch's commands and stores its position, through the methods of `D`.
+    ///
+    /// # Errors
+    /// The transaction must be rolled back.
+    pub fn run(self, transaction: &mut D::Transaction<'_>) -> DiskResult {
+        (self.work)(transaction)
+    }
+}
+
+impl<D: DiskStateMachine> fmt::Debug for Batch<'_, D> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Batch").finish_non_exhaustive()
     }
 }
 
 /// Runs a [`DiskStateMachine`] in a node. In a read, it dereferences to that state machine.
 ///
 /// # Panics
-/// Only a node opens the database. Dereferencing any other value panics, and so does [`StateMachine::apply`] on it.
+/// Only a node opens the database. Dereferencing any other value panics, and so does [`StateMachine::apply`].
 pub struct OnDisk<D> {
     opener: Option<Opener<D>>,
     database: Option<D>,
-    /// An error from a call that [`StateMachine`] does not allow to fail. The next call reports it.
-    error: OnceCell<SnapshotError>,
 }
 
 type Opener<D> = Box<dyn FnOnce(&Path) -> DiskResult<D> + Send>;
@@ -135,30 +173,15 @@ const NOT_IN_MEMORY_ERROR: &str = "a state on disk is never loaded into memory; 
 impl<D: DiskStateMachine> OnDisk<D> {
     /// The node calls `open` once it has locked its data directory, with the subdirectory `state` for the database.
     pub fn new(open: impl FnOnce(&Path) -> DiskResult<D> + Send + 'static) -> Self {
-        Self { opener: Some(Box::new(open)), database: None, error: OnceCell::new() }
+        Self { opener: Some(Box::new(open)), database: None }
     }
 
     fn opened_database(&self) -> DiskResult<&D> {
-        if let Some(error) = self.error.get() {
-            return Err(format!("expiring data: {error}").into());
-        }
         Ok(self.database.as_ref().ok_or(NOT_OPEN_ERROR)?)
     }
 
     fn opened_database_mut(&mut self) -> DiskResult<&mut D> {
-        self.opened_database()?;
         Ok(self.database.as_mut().ok_or(NOT_OPEN_ERROR)?)
-    }
-
-    /// Keeps the first error for the next call to report, and returns the default value in its place.
-    fn defer_error<T: Default>(&self, result: DiskResult<T>) -> T {
-        match result {
-            Ok(value) => value,
-            Err(error) => {
-                self.error.get_or_init(|| error);
-                T::default()
-            }
-        }
     }
 }
 
@@ -169,12 +192,8 @@ impl<D: DiskStateMachine> StateMachine for OnDisk<D> {
     const VERSION: u32 = D::VERSION;
     const IS_ON_DISK: bool = true;
 
-    fn apply(&mut self, command: D::Command, context: &Context) -> D::Output {
-        self.try_apply(command, context).expect("a node calls `try_apply` instead")
-    }
-
-    fn try_apply(&mut self, command: D::Command, context: &Context) -> DiskResult<D::Output> {
-        self.opened_database_mut()?.apply(command, context)
+    fn apply(&mut self, _: D::Command, _: &Context) -> D::Output {
+        panic!("{NOT_OPEN_ERROR}")
     }
 
     fn previous() -> Option<Previous<Self>> {
@@ -189,14 +208,9 @@ impl<D: DiskStateMachine> StateMachine for OnDisk<D> {
         D::adds_data(command)
     }
 
-    fn next_expiry(&self) -> Option<WallTime> {
-        let database = self.opened_database().ok()?;
-        self.defer_error(database.next_expiry())
-    }
-
-    fn on_expiry(&mut self, context: &Context) -> Vec<D::Output> {
-        let result = self.opened_database_mut().and_then(|database| database.on_expiry(context));
-        self.defer_error(result)
+    fn in_transaction(&mut self, work: &mut dyn FnMut(&mut dyn Transaction<Self>) -> DiskResult) -> DiskResult {
+        let database = self.opened_database_mut()?;
+        database.write_batch(Batch::<D>::new(&mut |transaction| work(&mut OpenTransaction(transaction))))
     }
 
     fn as_database(&self) -> Option<&dyn Database> {
@@ -233,14 +247,10 @@ impl<D> fmt::Debug for OnDisk<D> {
     }
 }
 
-/// The dyn-compatible form of [`DiskStateMachine`]. Other crates cannot name it.
+/// The dyn-compatible form of the methods of [`DiskStateMachine`] that need no transaction. Other crates cannot name it.
 pub trait Database {
     fn open(&mut self, dir: &Path) -> DiskResult;
     fn is_empty(&self) -> DiskResult<bool>;
-    fn positions(&self) -> DiskResult<Vec<Vec<u8>>>;
-    fn begin(&mut self) -> DiskResult;
-    fn migrate(&mut self, context: &Context) -> DiskResult;
-    fn commit(&mut self, position: Position) -> DiskResult;
     fn sync(&self) -> DiskResult;
     fn pin(&self, version: u32) -> DiskResult<ExportFn>;
     fn install(&mut self, version: u32, input: &mut dyn BufRead) -> DiskResult;
@@ -258,22 +268,6 @@ impl<D: DiskStateMachine> Database for OnDisk<D> {
         self.opened_database()?.is_empty()
     }
 
-    fn positions(&self) -> DiskResult<Vec<Vec<u8>>> {
-        self.opened_database()?.positions()
-    }
-
-    fn begin(&mut self) -> DiskResult {
-        self.opened_database_mut()?.begin()
-    }
-
-    fn migrate(&mut self, context: &Context) -> DiskResult {
-        self.opened_database_mut()?.migrate(context)
-    }
-
-    fn commit(&mut self, position: Position) -> DiskResult {
-        self.opened_database_mut()?.commit(position)
-    }
-
     fn sync(&self) -> DiskResult {
         self.opened_database()?.sync()
     }
@@ -285,5 +279,43 @@ impl<D: DiskStateMachine> Database for OnDisk<D> {
 
     fn install(&mut self, version: u32, input: &mut dyn BufRead) -> DiskResult {
         self.opened_database_mut()?.install(version, input)
+    }
+}
+
+/// The methods of a [`DiskStateMachine`] that take its transaction, with that type erased. Other crates cannot name it.
+pub trait Transaction<S: StateMachine> {
+    fn apply(&mut self, command: S::Command, context: &Context) -> DiskResult<S::Output>;
+    fn store_position(&mut self, position: Position) -> DiskResult;
+    fn positions(&mut self) -> DiskResult<Vec<Vec<u8>>>;
+    fn migrate(&mut self, context: &Context) -> DiskResult;
+    fn next_expiry(&mut self) -> DiskResult<Option<WallTime>>;
+    fn on_expiry(&mut self, context: &Context) -> DiskResult<Vec<S::Output>>;
+}
+
+struct OpenTransaction<'a, T>(&'a mut T);
+
+impl<D: DiskStateMachine> Transaction<OnDisk<D>> for OpenTransaction<'_, D::Transaction<'_>> {
+    fn apply(&mut self, command: D::Command, context: &Context) -> DiskResult<D::Output> {
+        D::apply(self.0, command, context)
+    }
+
+    fn store_position(&mut self, position: Position) -> DiskResult {
+        D::store_position(self.0, position)
+    }
+
+    fn positions(&mut self) -> DiskResult<Vec<Vec<u8>>> {
+        D::positions(self.0)
+    }
+
+    fn migrate(&mut self, context: &Context) -> DiskResult {
+        D::migrate(self.0, context)
+    }
+
+    fn next_expiry(&mut self) -> DiskResult<Option<WallTime>> {
+        D::next_expiry(self.0)
+    }
+
+    fn on_expiry(&mut self, context: &Context) -> DiskResult<Vec<D::Output>> {
+        D::on_expiry(self.0, context)
     }
 }

@@ -9,6 +9,7 @@ use quorumscope_base::types::{LogIndex, NodeId, WallTime};
 use serde::{Deserialize, Serialize};
 
 use super::agreement::{Agreement, Control, Hashes, Scope, Verdict};
+use super::transaction::Target;
 use super::{StateChange, UserMachine, run_isolated};
 use crate::machine::RawStateMachine as _;
 use crate::machine::fingerprint::{Fingerprint, combine_hashes, hash_unordered};
@@ -128,6 +129,17 @@ impl UserMachine {
     pub fn apply_control(&mut self, index: LogIndex, log_time: WallTime, sender: NodeId, control: &Control) {
         self.agreement.index = index;
         self.advance(log_time);
+        self.apply_control_in(&mut Target::Memory, log_time, sender, control);
+    }
+
+    /// Applies the control command in the current entry, after the expiries before it.
+    pub(super) fn apply_control_in(
+        &mut self,
+        target: &mut Target<'_>,
+        log_time: WallTime,
+        sender: NodeId,
+        control: &Control,
+    ) {
         self.agreement.on_control(sender, control);
         // A membership change activates nothing by itself, because a removed old binary may have to complete it.
         if matches!(control, Control::Announce(_))
@@ -135,12 +147,12 @@ impl UserMachine {
         {
             match self.agreement.version {
                 Some(_) => self.agreement.open_activation(version, log_time),
-                None => self.activate(Context::new(index, log_time).with_version(version)),
+                None => self.activate(target, Context::new(self.agreement.index, log_time).with_version(version)),
             }
         } else if let Some(context) = self.agreement.complete_activation() {
-            self.activate(context);
+            self.activate(target, context);
         }
-        self.advance(log_time);
+        self.advance_in(target, log_time);
         self.update_checks(log_time);
     }
 
@@ -169,8 +181,7 @@ impl UserMachine {
 
     fn fail_diverged(&self, reference: &str, index: LogIndex) {
         let confirmed_index = self.agreement.last_confirmed(Scope::State);
-        let is_on_disk = self.state.as_ref().is_some_and(|state| state.database().is_some());
-        let advice = if is_on_disk { DATABASE_ADVICE } else { DIVERGENCE_ADVICE };
+        let advice = if self.is_on_disk { DATABASE_ADVICE } else { DIVERGENCE_ADVICE };
         let skipped_index = self.agreement.skipped;
         let cause = match &self.skip_error {
             Some(error) if skipped_index > confirmed_index => {
@@ -184,13 +195,10 @@ impl UserMachine {
         ));
     }
 
-    fn activate(&mut self, context: Context) {
+    fn activate(&mut self, target: &mut Target<'_>, context: Context) {
         let old_version = self.agreement.version;
-        let result =
-            self.modify_state(format_args!("activating version {}", context.version), |state| match old_version {
-                Some(old_version) => state.activate(old_version, &context),
-                None => state.check_version(context.version),
-            });
+        let action = format_args!("activating version {}", context.version);
+        let result = self.write(target, action, |writer| writer.activate(old_version, &context));
         if result.is_none() {
             return;
         }

@@ -16,7 +16,9 @@ use quorumscope_base::protocol::ApplyResult;
 use quorumscope_base::snapshot::SnapshotMeta;
 use quorumscope_base::types::{LogIndex, WallTime};
 
+use super::erased::DynTransaction;
 use super::position::{AppliedEntry, PositionWriter, StoredState};
+use super::transaction::{InTransaction, Target};
 use super::{Rehearsal, StateChange, UserMachine, run_guarded, run_isolated};
 use crate::machine::RawStateMachine as _;
 use crate::machine::session::Sessions;
@@ -29,6 +31,19 @@ const USED_DATABASE_ERROR: &str =
 
 /// Two keys suffice to show that the application stores positions, and keeps those with other keys.
 const KEYS_TO_VERIFY: u8 = 2;
+
+const ROLLBACK_ERROR: &str = "the node has rolled this batch back";
+
+/// Applies an entry within the open transaction, and returns its result if it is a command.
+type ApplyEntry<'a> = &'a mut dyn FnMut(EntryRef<'_>) -> Option<ApplyResult>;
+
+/// The end of a transaction.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Ending {
+    /// The transaction commits, unless the machine has failed.
+    Commit,
+    RollBack,
+}
 
 /// The exports that a node has received.
 pub trait Imports: Send {
@@ -53,7 +68,6 @@ pub struct DiskMachine {
     imports: Box<dyn Imports>,
     /// The last entry in the database, including its open transaction.
     applied: AppliedEntry,
-    is_in_transaction: bool,
     positions: PositionWriter,
     /// The number of keys whose first position has been read back.
     verified_keys: u8,
@@ -77,7 +91,6 @@ impl DiskMachine {
             sessions: Sessions::new(machine),
             imports,
             applied: AppliedEntry::default(),
-            is_in_transaction: false,
             positions: PositionWriter::default(),
             verified_keys: 0,
         };
@@ -99,7 +112,9 @@ impl DiskMachine {
         {
             // The interrupted installation may have left the positions unreadable.
             let position_values =
-                self.with_database("reading the positions", |database| Ok(database.positions().unwrap_or_default()))?;
+                self.in_transaction("reading the positions", Ending::RollBack, |_, transaction| {
+                    Some(transaction.positions().unwrap_or_default())
+                })?;
             if let Some(stored) = StoredState::decode(&position_values) {
                 self.check_cluster(&stored)?;
             }
@@ -135,7 +150,8 @@ impl DiskMachine {
         self.positions = PositionWriter::superseding(&position_values);
         self.load_stored_state(stored)?;
         if let Some(marker) = marker {
-            self.check_history(AppliedEntry { index: marker.index, log_time: marker.log_time })?;
+            let marker_entry = AppliedEntry { index: marker.index, log_time: marker.log_time };
+            check_history(self.sessions.machine(), self.applied, marker_entry)?;
         }
         self.sessions.machine_mut().end_batch();
         Some(())
@@ -171,34 +187,31 @@ impl DiskMachine {
         Ok(PinnedState { applied: self.applied, header, export_data })
     }
 
-    /// Like [`UserMachine::rehearse`]. A database cannot be copied, so this tests nothing.
+    /// Like [`UserMachine::rehearse`], in a transaction that is rolled back.
     pub fn rehearse(&mut self, now: WallTime) -> Rehearsal {
-        self.sessions.machine_mut().rehearse_with(now, |_, _, _| Ok(0))
+        let mut result = None;
+        if let Some((old_version, context)) = self.sessions.machine().pending_migration(now) {
+            let action = "rehearsing the migration";
+            result = self.in_transaction(action, Ending::RollBack, |_, transaction| {
+                Some(run_isolated(action, || {
+                    transaction.activate(Some(old_version), &context)?;
+                    transaction.next_expiry().map(|_| 0)
+                }))
+            });
+        }
+        self.sessions.machine().finish_rehearsal(result.unwrap_or(Ok(0)))
     }
 
-    /// Applies an entry, unless the database had it at startup. No client waits for the result of such an entry.
-    pub(crate) fn apply_entry(&mut self, entry: EntryRef<'_>) -> Option<ApplyResult> {
-        let applied = AppliedEntry { index: entry.index, log_time: entry.log_time };
-        if applied.index <= self.applied.index {
-            self.check_history(applied);
-            return None;
-        }
-        self.begin_transaction()?;
-        self.applied = applied;
-        self.sessions.apply_entry(entry)
-    }
-
-    /// Commits the open transaction, if there is one.
-    pub(crate) fn commit(&mut self) -> Option<()> {
-        if !self.is_in_transaction {
-            return Some(());
-        }
-
-        self.is_in_transaction = false;
-        self.check_replay()?;
-        let position = self.positions.next_position(self.applied, &self.sessions);
-        let key = position.key;
-        self.with_database_mut("committing a batch", |database| database.commit(position))?;
+    /// Calls `apply_entries` within one transaction, and commits it. It is not called if the transaction cannot begin.
+    pub(crate) fn apply_batch(&mut self, apply_entries: &mut dyn FnMut(ApplyEntry<'_>)) -> Option<()> {
+        let key = self.in_transaction("writing a batch", Ending::Commit, |this, transaction| {
+            this.apply_in(transaction, apply_entries);
+            this.check_replay()?;
+            let position = this.positions.next_position(this.applied, &this.sessions);
+            let key = position.key;
+            this.guard("storing a position", || transaction.store_position(position))?;
+            Some(key)
+        })?;
 
         if key == self.verified_keys && key < KEYS_TO_VERIFY {
             self.verified_keys += 1;
@@ -208,11 +221,28 @@ impl DiskMachine {
         Some(())
     }
 
-    /// Makes the applied entries durable, so that neither the log nor an export is needed for them.
+    /// Applies each entry, unless the database had it at startup. No client waits for the result of such an entry.
+    fn apply_in(&mut self, transaction: &mut dyn DynTransaction, apply_entries: &mut dyn FnMut(ApplyEntry<'_>)) {
+        let sessions = core::mem::replace(&mut self.sessions, Sessions::new(UserMachine::placeholder()));
+        let mut sessions =
+            sessions.map_machine(|machine| InTransaction { machine, target: Target::Transaction(transaction) });
+        apply_entries(&mut |entry| {
+            let log_entry = AppliedEntry { index: entry.index, log_time: entry.log_time };
+            if log_entry.index <= self.applied.index {
+                check_history(&sessions.machine().machine, self.applied, log_entry);
+                return None;
+            }
+            self.applied = log_entry;
+            sessions.apply_entry(entry)
+        });
+        self.sessions = sessions.map_machine(|in_transaction| in_transaction.machine);
+    }
+
+    /// Makes the applied entries durable, so that neither the log nor an export is needed for them. Call
+    /// [`Self::verify_positions`] first.
     pub(crate) fn sync(&self) -> Option<()> {
-        self.verify_positions()?;
         self.with_database("syncing", |database| database.sync())?;
-        self.with_database("deleting a received snapshot", |_| Ok(self.imports.remove_through(self.applied.index)?))
+        self.guard("deleting a received snapshot", || Ok(self.imports.remove_through(self.applied.index)?))
     }
 
     /// Brings the database to `marker`, unless it is there already.
@@ -226,7 +256,7 @@ impl DiskMachine {
     }
 
     fn install_from(&mut self, marker: &SnapshotMeta, export: &mut dyn BufRead) -> Option<()> {
-        let mut stored = self.with_database("reading a snapshot", |_| read_header(export))?;
+        let mut stored = self.guard("reading a snapshot", || read_header(export))?;
         if let Some(version) = stored.agreement.version {
             self.sessions.machine().inspect_state("checking its version", |state| state.check_version(version))?;
             self.with_database_mut("installing a snapshot", |database| {
@@ -239,8 +269,8 @@ impl DiskMachine {
         self.positions = PositionWriter::superseding(&self.stored_positions()?);
         stored.applied = AppliedEntry { index: marker.index, log_time: marker.log_time };
         self.load_stored_state(stored)?;
-        self.begin_transaction()?;
-        self.commit()?;
+        self.apply_batch(&mut |_| {})?;
+        self.verify_positions()?;
         self.sync()?;
         self.sessions.machine_mut().notify(StateChange::Restored);
         Some(())
@@ -249,34 +279,78 @@ impl DiskMachine {
     fn load_stored_state(&mut self, stored: StoredState) -> Option<()> {
         self.applied = stored.applied;
         self.sessions.restore_changes(stored.sessions);
-        self.sessions.machine_mut().restore_agreement(stored.agreement).ok()
+        self.sessions.machine_mut().restore_agreement(stored.agreement).ok()?;
+
+        // A write ends by reading the next expiry.
+        let action = "reading the next expiry";
+        self.in_transaction(action, Ending::RollBack, |this, transaction| {
+            let target = &mut Target::Transaction(transaction);
+            this.sessions.machine_mut().write(target, format_args!("{action}"), |_| Ok(()))
+        })
     }
 
-    fn begin_transaction(&mut self) -> Option<()> {
-        if !self.is_in_transaction {
-            self.with_database_mut("beginning a batch", |database| database.begin())?;
-            self.is_in_transaction = true;
+    /// Calls `work` within a transaction. The application's state is lent to that transaction, so `work` cannot reach it.
+    fn in_transaction<T>(
+        &mut self,
+        action: &str,
+        ending: Ending,
+        work: impl FnOnce(&mut Self, &mut dyn DynTransaction) -> Option<T>,
+    ) -> Option<T> {
+        if self.sessions.failure().is_some() {
+            return None;
         }
-        Some(())
+        let mut state = self.sessions.machine_mut().state.take()?;
+        let mut work = Some(work);
+        let mut value = None;
+        let mut must_roll_back = false;
+        let result = run_isolated(action, || {
+            Ok(state.in_transaction(&mut |transaction| {
+                value = work.take().and_then(|work| work(self, transaction));
+                must_roll_back = ending == Ending::RollBack || self.sessions.failure().is_some();
+                if must_roll_back { Err(ROLLBACK_ERROR.into()) } else { Ok(()) }
+            }))
+        });
+
+        let machine = self.sessions.machine_mut();
+        machine.state = Some(state);
+        match result {
+            Err(panic) => machine.fail(panic),
+            Ok(Ok(())) if work.is_some() || must_roll_back => machine
+                .fail("`write_batch` must call `Batch::run`, and if that fails, roll back and return its error".into()),
+            Ok(Err(error)) if !must_roll_back => machine.fail(describe_database_error(action, &error)),
+            Ok(Ok(()) | Err(_)) => {}
+        }
+        if machine.failure().is_some() { None } else { value }
+    }
+
+    /// Records an error or a panic of `call` as the machine's failure. `action` describes the call.
+    fn guard<T>(&self, action: &str, call: impl FnOnce() -> DiskResult<T>) -> Option<T> {
+        let failure = &self.sessions.machine().failure;
+        run_guarded(failure, format_args!("{action}"), || {
+            call().map_err(|error| describe_database_error(action, &error))
+        })
     }
 
     fn open_import(&self, marker: &SnapshotMeta) -> Option<Option<Box<dyn BufRead>>> {
-        self.with_database("reading a snapshot", |_| Ok(self.imports.open(marker)?))
+        self.guard("reading a snapshot", || Ok(self.imports.open(marker)?))
     }
 
-    fn stored_positions(&self) -> Option<Vec<Vec<u8>>> {
-        self.with_database("reading the positions", |database| database.positions())
+    fn stored_positions(&mut self) -> Option<Vec<Vec<u8>>> {
+        let action = "reading the positions";
+        self.in_transaction(action, Ending::RollBack, |this, transaction| {
+            this.guard(action, || transaction.positions())
+        })
     }
 
     /// Checks that a restart would find the applied entry, while the log can still make up for a mistake.
-    fn verify_positions(&self) -> Option<()> {
+    pub(crate) fn verify_positions(&mut self) -> Option<()> {
         let position_values = self.stored_positions()?;
         if StoredState::decode(&position_values).is_some_and(|stored| stored.applied == self.applied) {
             return Some(());
         }
         self.fail(
-            "the database does not return the positions that were committed; `commit` must store each value under its \
-             key, and `positions` must return all of them",
+            "the database does not return the positions that were committed; `store_position` must store each value \
+             under its key, `write_batch` must commit, and `positions` must return all of them",
         )
     }
 
@@ -291,7 +365,7 @@ impl DiskMachine {
     }
 
     /// Fails the machine if the database has data or positions.
-    pub fn check_unused(&self) -> Option<()> {
+    pub fn check_unused(&mut self) -> Option<()> {
         if self.stored_positions()?.is_empty() && self.with_database("opening", |database| database.is_empty())? {
             return Some(());
         }
@@ -309,13 +383,6 @@ impl DiskMachine {
         Some(())
     }
 
-    fn check_history(&self, log_entry: AppliedEntry) -> Option<()> {
-        if log_entry.index == self.applied.index && log_entry != self.applied {
-            return self.reject_database(format_args!("has another entry at index {} than the log", log_entry.index));
-        }
-        Some(())
-    }
-
     fn reject_database(&self, problem: fmt::Arguments<'_>) -> Option<()> {
         self.fail(&format!("the database {problem}; {WRONG_DATABASE_REMEDY}"))
     }
@@ -327,9 +394,8 @@ impl DiskMachine {
 
     /// Calls the database, and records an error or a panic as the machine's failure. `action` describes the call.
     fn with_database<T>(&self, action: &str, call: impl FnOnce(&dyn Database) -> DiskResult<T>) -> Option<T> {
-        self.sessions.machine().inspect_state(action, |state| {
-            call(state.database().ok_or(NOT_ON_DISK_ERROR)?).map_err(|error| describe_database_error(action, &error))
-        })
+        let database = self.sessions.machine().state.as_ref().and_then(|state| state.database());
+        self.guard(action, || call(database.ok_or(NOT_ON_DISK_ERROR)?))
     }
 
     fn with_database_mut(&mut self, action: &str, call: impl FnOnce(&mut dyn Database) -> DiskResult) -> Option<()> {
@@ -363,6 +429,18 @@ impl PinnedState {
 /// Makes a call that only reads the database, so that its failure need not stop the node.
 fn run_export_step<T>(action: &str, call: impl FnOnce() -> DiskResult<T>) -> Result<T, String> {
     run_isolated(action, || call().map_err(|error| format!("the database failed while {action}: {error}")))
+}
+
+/// Fails `machine` if the database's last entry is not the one that the log has at that index.
+fn check_history(machine: &UserMachine, applied: AppliedEntry, log_entry: AppliedEntry) -> Option<()> {
+    if log_entry.index == applied.index && log_entry != applied {
+        machine.fail(format!(
+            "the database has another entry at index {} than the log; {WRONG_DATABASE_REMEDY}",
+            applied.index
+        ));
+        return None;
+    }
+    Some(())
 }
 
 fn read_header(export: &mut dyn BufRead) -> DiskResult<StoredState> {

@@ -9,7 +9,9 @@ use super::disk::describe_database_error;
 use super::payload::{OutputError, encode_result, previous_formats_for};
 use crate::machine::encoding::{self, EncodingError};
 use crate::machine::fingerprint::Fingerprint;
-use crate::machine::typed::{Context, Database, SnapshotError, Snapshotter, StateMachine};
+use crate::machine::typed::{
+    Context, Database, DiskResult, Position, Previous, SnapshotError, Snapshotter, StateMachine, Transaction,
+};
 
 /// The outcome of a command.
 pub(super) enum Execution {
@@ -17,18 +19,31 @@ pub(super) enum Execution {
     Undecodable(EncodingError),
 }
 
-/// The dyn-compatible form of [`StateMachine`]. An error is the reason to stop the node.
-pub(super) trait DynStateMachine: Any + Send {
-    fn name(&self) -> &'static str;
+/// The calls that log entries cause. They go to a state in memory, or to the open transaction of a state on disk. An error
+/// is the reason to stop the node.
+pub(super) trait DynWriter {
+    /// Upgrades the state from `old_version`, if there is one, to `context.version`.
+    fn activate(&mut self, old_version: Option<u32>, context: &Context) -> Result<(), String>;
+    fn apply(&mut self, command: &[u8], context: &Context, is_signed: bool) -> Result<Execution, String>;
+    fn next_expiry(&mut self) -> Result<Option<WallTime>, String>;
+    /// Returns a result for each output.
+    fn expire(&mut self, context: &Context) -> Result<Vec<Bytes>, String>;
+}
+
+/// The dyn-compatible form of [`Transaction`].
+pub(super) trait DynTransaction: DynWriter {
+    fn store_position(&mut self, position: Position) -> DiskResult;
+    fn positions(&mut self) -> DiskResult<Vec<Vec<u8>>>;
+}
+
+/// The dyn-compatible form of [`StateMachine`].
+pub(super) trait DynStateMachine: DynWriter + Any + Send {
     fn version(&self) -> u32;
     fn check_version(&self, version: u32) -> Result<(), String>;
-    /// Upgrades the state from version `old_version` to `context.version`.
-    fn activate(&mut self, old_version: u32, context: &Context) -> Result<(), String>;
     /// Like `activate`, with checks that nothing is lost and that the result can be saved. Returns a hash of it.
     fn rehearse(&mut self, old_version: u32, context: &Context, is_signed: bool) -> Result<u64, String>;
     /// An independent copy, or `None` if the state has a hand-written [`Snapshotter`].
     fn copy(&self) -> Result<Option<Box<dyn DynStateMachine>>, String>;
-    fn apply(&mut self, command: &[u8], context: &Context, is_signed: bool) -> Result<Execution, String>;
     fn save(&self, version: u32) -> Result<Vec<u8>, String>;
     fn save_deterministic(&self, version: u32) -> Result<Option<Vec<u8>>, String>;
     /// Describes a collection without a fixed order. It ignores other errors, which a later command may repair.
@@ -36,36 +51,74 @@ pub(super) trait DynStateMachine: Any + Send {
     fn restore(&mut self, version: u32, snapshot: &[u8]) -> Result<(), String>;
     fn fingerprint(&self, version: u32) -> Result<Option<Fingerprint>, String>;
     fn freeze(&self) -> Option<Box<dyn DynStateMachine>>;
-    fn next_expiry(&self) -> Option<WallTime>;
-    /// Returns a result for each output.
-    fn expire(&mut self, context: &Context) -> Vec<Bytes>;
+    /// Calls `work` within a transaction of a state on disk, which commits unless `work` fails.
+    fn in_transaction(&mut self, work: &mut dyn FnMut(&mut dyn DynTransaction) -> DiskResult) -> DiskResult;
     fn database(&self) -> Option<&dyn Database>;
     fn database_mut(&mut self) -> Option<&mut dyn Database>;
 }
 
-impl<S: StateMachine> DynStateMachine for S {
-    fn name(&self) -> &'static str {
-        <S as StateMachine>::name()
+impl<S: StateMachine> DynWriter for S {
+    fn activate(&mut self, old_version: Option<u32>, context: &Context) -> Result<(), String> {
+        let Some(previous) = upgrade_from::<S>(old_version, context)? else { return Ok(()) };
+        previous.activate(self, context).map_err(|error| describe_activation_error(&error, context))
     }
 
+    fn apply(&mut self, command: &[u8], context: &Context, is_signed: bool) -> Result<Execution, String> {
+        execute::<S>(command, context, is_signed, |command| Ok(StateMachine::apply(self, command, context)))
+    }
+
+    fn next_expiry(&mut self) -> Result<Option<WallTime>, String> {
+        Ok(StateMachine::next_expiry(self))
+    }
+
+    fn expire(&mut self, context: &Context) -> Result<Vec<Bytes>, String> {
+        Ok(encode_expired::<S>(&self.on_expiry(context)))
+    }
+}
+
+struct TypedTransaction<'a, S: StateMachine>(&'a mut dyn Transaction<S>);
+
+impl<S: StateMachine> DynWriter for TypedTransaction<'_, S> {
+    fn activate(&mut self, old_version: Option<u32>, context: &Context) -> Result<(), String> {
+        if upgrade_from::<S>(old_version, context)?.is_none() {
+            return Ok(());
+        }
+        self.0.migrate(context).map_err(|error| {
+            format!("version {} cannot be activated: `migrate` has failed: {error}; remove the cause", context.version)
+        })
+    }
+
+    fn apply(&mut self, command: &[u8], context: &Context, is_signed: bool) -> Result<Execution, String> {
+        execute::<S>(command, context, is_signed, |command| self.0.apply(command, context))
+    }
+
+    fn next_expiry(&mut self) -> Result<Option<WallTime>, String> {
+        self.0.next_expiry().map_err(|error| describe_database_error("reading the next expiry", &error))
+    }
+
+    fn expire(&mut self, context: &Context) -> Result<Vec<Bytes>, String> {
+        let outputs = self.0.on_expiry(context).map_err(|error| describe_database_error("expiring data", &error))?;
+        Ok(encode_expired::<S>(&outputs))
+    }
+}
+
+impl<S: StateMachine> DynTransaction for TypedTransaction<'_, S> {
+    fn store_position(&mut self, position: Position) -> DiskResult {
+        self.0.store_position(position)
+    }
+
+    fn positions(&mut self) -> DiskResult<Vec<Vec<u8>>> {
+        self.0.positions()
+    }
+}
+
+impl<S: StateMachine> DynStateMachine for S {
     fn version(&self) -> u32 {
         S::VERSION
     }
 
     fn check_version(&self, version: u32) -> Result<(), String> {
-        if S::previous().is_some_and(|previous| previous.version >= S::VERSION) {
-            return Err("`StateMachine::VERSION` must be higher than the previous version's; raise it".into());
-        }
-        previous_formats_for::<S>(version).map(drop)
-    }
-
-    fn activate(&mut self, old_version: u32, context: &Context) -> Result<(), String> {
-        self.check_version(context.version)?;
-        let Some(previous) = previous_formats_for::<S>(old_version)? else { return Ok(()) };
-        if let Some(database) = self.as_database_mut() {
-            database.migrate(context).map_err(|error| describe_database_error("migrating its data", &error))?;
-        }
-        previous.activate(self, context).map_err(|error| describe_activation_error(&error, context))
+        check_version::<S>(version)
     }
 
     fn rehearse(&mut self, old_version: u32, context: &Context, is_signed: bool) -> Result<u64, String> {
@@ -85,27 +138,6 @@ impl<S: StateMachine> DynStateMachine for S {
     fn copy(&self) -> Result<Option<Box<dyn DynStateMachine>>, String> {
         let copy = self.copy_by_serde().map_err(|error| describe_save_error(&error))?;
         Ok(copy.map(|copy| Box::new(copy) as _))
-    }
-
-    fn apply(&mut self, command: &[u8], context: &Context, is_signed: bool) -> Result<Execution, String> {
-        let previous = previous_formats_for::<S>(context.version)?;
-        // Old and new binaries must skip the same commands.
-        if let Some(previous) = &previous
-            && let Err(error) = (previous.commands.validate_command)(command)
-        {
-            return Ok(Execution::Undecodable(error));
-        }
-        let command = match encoding::decode_command(command) {
-            Ok(command) => command,
-            Err(error) => return Ok(Execution::Undecodable(error)),
-        };
-
-        let output = self
-            .try_apply(command, context)
-            .map_err(|error| describe_database_error(&format!("applying entry {}", context.index), &error))?;
-        let (result, output_hash) = encode_result(&output, previous.as_ref(), is_signed)
-            .map_err(|error| describe_output_error(error, context))?;
-        Ok(Execution::Applied { result, output_hash })
     }
 
     fn save(&self, version: u32) -> Result<Vec<u8>, String> {
@@ -138,8 +170,8 @@ impl<S: StateMachine> DynStateMachine for S {
         Some(Box::new(StateMachine::freeze(self)?))
     }
 
-    fn next_expiry(&self) -> Option<WallTime> {
-        StateMachine::next_expiry(self)
+    fn in_transaction(&mut self, work: &mut dyn FnMut(&mut dyn DynTransaction) -> DiskResult) -> DiskResult {
+        StateMachine::in_transaction(self, &mut |transaction| work(&mut TypedTransaction(transaction)))
     }
 
     fn database(&self) -> Option<&dyn Database> {
@@ -149,18 +181,60 @@ impl<S: StateMachine> DynStateMachine for S {
     fn database_mut(&mut self) -> Option<&mut dyn Database> {
         self.as_database_mut()
     }
+}
 
-    /// The results never leave the node, so they have the format of `S`.
-    fn expire(&mut self, context: &Context) -> Vec<Bytes> {
-        let is_signed = false;
-        let mut results = Vec::new();
-        for output in &self.on_expiry(context) {
-            if let Ok((result, _output_hash)) = encode_result::<S>(output, None, is_signed) {
-                results.push(result);
-            }
-        }
-        results
+fn check_version<S: StateMachine>(version: u32) -> Result<(), String> {
+    if S::previous().is_some_and(|previous| previous.version >= S::VERSION) {
+        return Err("`StateMachine::VERSION` must be higher than the previous version's; raise it".into());
     }
+    previous_formats_for::<S>(version).map(drop)
+}
+
+/// Checks that `S` can run `context.version`. Returns the formats of `old_version` if the state needs a migration.
+fn upgrade_from<S: StateMachine>(old_version: Option<u32>, context: &Context) -> Result<Option<Previous<S>>, String> {
+    check_version::<S>(context.version)?;
+    match old_version {
+        Some(old_version) => previous_formats_for::<S>(old_version),
+        None => Ok(None),
+    }
+}
+
+/// Decodes a command, passes it to `apply`, and encodes the output.
+fn execute<S: StateMachine>(
+    command: &[u8],
+    context: &Context,
+    is_signed: bool,
+    apply: impl FnOnce(S::Command) -> DiskResult<S::Output>,
+) -> Result<Execution, String> {
+    let previous = previous_formats_for::<S>(context.version)?;
+    // Old and new binaries must skip the same commands.
+    if let Some(previous) = &previous
+        && let Err(error) = (previous.commands.validate_command)(command)
+    {
+        return Ok(Execution::Undecodable(error));
+    }
+    let command = match encoding::decode_command(command) {
+        Ok(command) => command,
+        Err(error) => return Ok(Execution::Undecodable(error)),
+    };
+
+    let output = apply(command)
+        .map_err(|error| describe_database_error(&format!("applying entry {}", context.index), &error))?;
+    let (result, output_hash) =
+        encode_result(&output, previous.as_ref(), is_signed).map_err(|error| describe_output_error(error, context))?;
+    Ok(Execution::Applied { result, output_hash })
+}
+
+/// The results never leave the node, so they have the format of `S`.
+fn encode_expired<S: StateMachine>(outputs: &[S::Output]) -> Vec<Bytes> {
+    let is_signed = false;
+    let mut results = Vec::new();
+    for output in outputs {
+        if let Ok((result, _output_hash)) = encode_result::<S>(output, None, is_signed) {
+            results.push(result);
+        }
+    }
+    results
 }
 
 fn describe_output_error(error: OutputError, context: &Context) -> String {

@@ -23,24 +23,32 @@ impl UserMachine {
     /// A state with a hand-written `Snapshotter` cannot be copied. It is saved, migrated and restored instead, and the
     /// machine fails if that restore does.
     pub fn rehearse(&mut self, now: WallTime) -> Rehearsal {
-        self.rehearse_with(now, Self::migrate_copy)
+        let result = match self.pending_migration(now) {
+            Some((old_version, context)) => self.migrate_copy(old_version, &context),
+            None => Ok(0),
+        };
+        self.finish_rehearsal(result)
     }
 
-    /// Calls `migrate` with the active version and the context of the migration, if an upgrade is pending.
-    pub(super) fn rehearse_with(
-        &mut self,
-        now: WallTime,
-        migrate: impl FnOnce(&mut Self, u32, &Context) -> Result<u64, String>,
-    ) -> Rehearsal {
-        let new_version = self.state.as_ref().map_or(0, |state| state.version());
+    /// The active version and the context of its migration, if it is older than this binary's.
+    pub(super) fn pending_migration(&self, now: WallTime) -> Option<(u32, Context)> {
+        let old_version = self.version()?;
+        let new_version = self.state.as_ref()?.version();
+        if old_version >= new_version || self.failure().is_some() {
+            return None;
+        }
         let context = match &self.agreement.activation {
             Some(activation) => activation.context(),
             None => Context::new(self.agreement.index, now).with_version(new_version),
         };
-        let result = match (self.failure(), self.version()) {
-            (Some(failure), _) => Err(failure.into()),
-            (None, Some(old_version)) if old_version < new_version => migrate(self, old_version, &context),
-            (None, Some(_) | None) => Ok(0),
+        Some((old_version, context))
+    }
+
+    /// The machine's failure takes precedence over `result`.
+    pub(super) fn finish_rehearsal(&self, result: Result<u64, String>) -> Rehearsal {
+        let result = match self.failure() {
+            Some(failure) => Err(failure.into()),
+            None => result,
         };
         Rehearsal { activation: self.agreement.activation.as_ref().map(|activation| activation.index), result }
     }
@@ -59,10 +67,7 @@ impl UserMachine {
         let result = run_isolated(action, || state.rehearse(old_version, context, is_signed));
         let must_reproduce_bytes = false;
         self.restore_state(own_version, &saved, must_reproduce_bytes);
-        match self.failure() {
-            Some(failure) => Err(failure.into()),
-            None => result,
-        }
+        result
     }
 }
 

@@ -218,7 +218,9 @@ async fn rehearsal_in_place_leaves_no_trace() {
 
         fn previous() -> Option<Previous<Self>> {
             Some(Previous::<Self>::same_formats().on_activation(|queue, _| {
-                queue.0.jobs.iter_mut().for_each(|job| *job = 60 / *job + 1);
+                for job in &mut queue.0.jobs {
+                    *job = 60 / *job + 1;
+                }
             }))
         }
 
