@@ -11,7 +11,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use quorumscope_core::machine::user::{StateChange, UserMachine, decode_output};
+use quorumscope_core::machine::user::{Rehearsal, StateChange, UserMachine, decode_output};
 use quorumscope_core::machine::{Context, RawStateMachine as _, StateMachine};
 use quorumscope_core::types::{LogIndex, NodeId};
 
@@ -128,6 +128,12 @@ impl<S: StateMachine<Command: Debug, Output: Debug>> Checker<S> {
 
     pub(super) fn is_upgrade_pending(&self) -> bool {
         self.old_version.is_some()
+    }
+
+    /// Rehearses the migration of the newest state. A node that needs the result has that state too, or soon will.
+    pub(super) fn rehearse(&self) -> Option<Rehearsal> {
+        let step = self.steps.last()?;
+        Some(self.application.restored_instance(&step.expected.snapshot).rehearse(step.input.log_time()))
     }
 
     /// Yields the index and the response text of each request that was applied.
@@ -250,6 +256,9 @@ impl<S: StateMachine<Command: Debug, Output: Debug>> Checker<S> {
         if let (Some(frozen), Some(previous)) = (frozen, self.steps.last())
             && !is_permutation(&frozen.snapshot(), &previous.expected.snapshot)
         {
+            if let Some(reason) = frozen.failure() {
+                return Err(finding_of(FailureKind::Fatal, reason.into()));
+            }
             let text = "the copy that `freeze` returned before this step no longer has the state of that time.\n\
                 The copy must be complete, and must not share mutable state with the original.";
             return Err(finding_of(FailureKind::Snapshot, text.into()));

@@ -52,6 +52,9 @@ pub enum Rejection {
     /// The command uses a field or a variant that the active version lacks, as described.
     #[error("the command is too new: {0}; propose it after all voters have been upgraded")]
     NeedsUpgrade(String),
+    /// A version cannot be activated, or its activation has outlasted a command's timeout, as described.
+    #[error("{0}")]
+    Upgrade(String),
     /// The command was committed but skipped, because it does not belong to the active version.
     #[error("the active version cannot decode the command; run the same version on all nodes")]
     Skipped,
@@ -86,6 +89,9 @@ pub enum Rejection {
     /// The backup was not written, for this reason.
     #[error("{0}")]
     Backup(String),
+    /// The state could not be saved, for this reason. The node keeps its log, and tries again by itself.
+    #[error("{0}")]
+    Snapshot(String),
     /// The node did not apply the entry at this index before the timeout.
     #[error("the node did not apply entry {0} before the timeout; check `Status::stall`")]
     NotApplied(LogIndex),

@@ -10,6 +10,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 use super::error::Rejection;
 use super::handle::{Connection, Handle, RETRY_DELAY};
 use crate::net::peers::Peers;
+use crate::os::lock;
 use crate::runtime::health::Checks;
 use crate::runtime::observed::{Counters, Observation, ReplicaReading};
 
@@ -34,6 +35,11 @@ pub struct Status {
     pub applied_index: LogIndex,
     /// The index of the last snapshot, or 0 if there is none.
     pub snapshot_index: LogIndex,
+    /// Why the latest attempt to save the state has failed, or to export it for a peer. The node keeps serving and tries
+    /// again, but its log grows meanwhile.
+    pub snapshot_error: Option<String>,
+    /// Why the latest [backup](Handle::backup) on this node has failed.
+    pub backup_error: Option<String>,
     /// The voting members.
     pub voters: Vec<NodeId>,
     /// The members that are catching up before they become voters.
@@ -52,8 +58,13 @@ pub struct Status {
     pub threat_level: Level,
     /// The active [version](StateMachine::VERSION) as of `applied_index`, or `None` before the cluster has chosen one.
     pub version: Option<u32>,
-    /// During an upgrade, the voters that do not run the new version yet.
+    /// During an upgrade, the voters that do not run the new version yet, or have not passed its rehearsal.
     pub upgrade_waits_for: Vec<NodeId>,
+    /// The next version, once all voters have rehearsed it. It may wait for [`Handle::activate_version`].
+    pub ready_version: Option<u32>,
+    /// Why this binary's version is not active: its migration has failed in this node's latest rehearsal, or an activation
+    /// was cancelled. The node keeps serving the old version.
+    pub upgrade_error: Option<String>,
     /// Totals since the node started. [`Handle::register_metrics`] exports them.
     pub counters: Counters,
 }
@@ -216,12 +227,16 @@ impl Connection {
             commit_index: observation.status.commit,
             applied_index: observation.status.applied,
             snapshot_index: observation.snapshot_index,
+            snapshot_error: observation.snapshot_error().map(String::from),
+            backup_error: lock(&self.backup_failures).last_error.clone(),
             peers: peers.collect(),
             threat_level: observation.threat(),
             // A lasting stall is more informative than a momentary one, so it takes precedence.
             stall: observation.stall.or(not_ready.map(|(stall, _)| stall)).or(unverified),
             version: verification.agreement.version(),
             upgrade_waits_for: verification.agreement.voters_blocking_upgrade(),
+            ready_version: verification.agreement.ready_version(),
+            upgrade_error: verification.upgrade_error(),
             voters: observation.members.voters,
             learners: observation.members.learners,
             observers: observation.members.observers,

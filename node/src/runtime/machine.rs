@@ -8,10 +8,11 @@ use bytes::Bytes;
 use quorumscope_core::conviction::Conviction;
 use quorumscope_core::crypto::Hash256;
 use quorumscope_core::entry::{EntryRef, Proposal};
-use quorumscope_core::executor::{FrozenState, LogApplier, StopReason};
+use quorumscope_core::executor::{ApplyEntry, FrozenState, LogApplier, StopReason};
 use quorumscope_core::machine::InvalidSnapshot;
+use quorumscope_core::machine::session::Sessions;
 use quorumscope_core::machine::stream::Stream;
-use quorumscope_core::machine::user::DiskMachine;
+use quorumscope_core::machine::user::{DiskMachine, Rehearsal, UserMachine};
 use quorumscope_core::protocol::ApplyResult;
 use quorumscope_core::snapshot::{Snapshot, SnapshotMeta};
 use quorumscope_core::tree::StateTree;
@@ -59,6 +60,15 @@ impl Machine {
         sessions.downcast_ref()
     }
 
+    /// Rehearses an application's migration. Returns `None` for any other state machine.
+    pub(crate) fn rehearse(&mut self, now: WallTime) -> Option<Rehearsal> {
+        let state: &mut dyn Any = &mut *self.state;
+        if let Some(machine) = state.downcast_mut::<DiskMachine>() {
+            return Some(machine.rehearse(now));
+        }
+        Some(state.downcast_mut::<Sessions<UserMachine>>()?.rehearse(now))
+    }
+
     /// Wraps another state, which stands for the same state machine.
     pub(crate) fn with_state(&self, state: impl LogApplier + Any + Send) -> Self {
         Self { state: Box::new(state), new_blank: Arc::clone(&self.new_blank) }
@@ -77,6 +87,14 @@ impl LogApplier for Machine {
 
     fn end_batch(&mut self) {
         self.state.end_batch();
+    }
+
+    fn apply_in_transaction(&mut self, apply_entries: &mut dyn FnMut(ApplyEntry<'_>)) -> bool {
+        self.state.apply_in_transaction(apply_entries)
+    }
+
+    fn before_snapshot(&mut self) {
+        self.state.before_snapshot();
     }
 
     fn read(&self, query: &[u8]) -> Bytes {

@@ -6,7 +6,7 @@ use std::time::Duration;
 use futures_util::future::try_join_all;
 use quorumscope_node::ProtocolKind::{self, HotStuff, Hybrid, Paxos, Pbft, Raft};
 use quorumscope_node::testing::TestCluster;
-use quorumscope_node::{Handle, Node, NodeId, OnDisk, Update};
+use quorumscope_node::{ClusterPlan, Config, Handle, Node, NodeId, OnDisk, Update};
 
 use super::ledger::{Contents, EXPIRING_ROW, Ledger, MIGRATION_ROW, SimDisk, ledger};
 
@@ -130,7 +130,7 @@ async fn retry_after_restart_is_applied_once() {
 async fn error_stops_node_and_loses_nothing() {
     let mut cluster = start_cluster(Raft, 1).await;
     let disk = SimDisk::of_node(cluster.config(0));
-    for (count, method) in (1..).zip(["begin", "apply", "expire", "commit", "sync"]) {
+    for (count, method) in (1..).zip(["begin", "apply", "expire", "store_position", "commit", "sync"]) {
         append_rows(cluster.node(0), count - 1..count).await;
         disk.state().failing_method = method;
         assert!(cluster.node(0).propose(EXPIRING_ROW).await.is_err() || method == "sync");
@@ -147,7 +147,7 @@ async fn error_stops_node_and_loses_nothing() {
     assert_mentions(cluster.restart(0).await.unwrap_err(), "open is broken");
     disk.state().failing_method = "";
     disk.state().ignores_positions = true;
-    assert_mentions(restart_until_stopped(&mut cluster).await, "`commit` must store");
+    assert_mentions(restart_until_stopped(&mut cluster).await, "`store_position` must store");
 }
 
 #[tokio::test]
@@ -308,13 +308,38 @@ async fn upgrade_migrates_once_and_rejects_old_binary() {
 }
 
 #[tokio::test]
+async fn failed_migration_keeps_old_version() {
+    for (protocol, method) in [(Raft, "migrate"), (Paxos, "migrate with a panic")] {
+        let mut cluster = start_cluster(protocol, 3).await;
+        append_rows(cluster.node(0), 0..1).await;
+        let mut upgraded = Vec::new();
+        for index in 0..3 {
+            SimDisk::of_node(cluster.config(index)).state().failing_method = method;
+            let node = cluster.restart_as(index, ledger::<2>).await.unwrap();
+            node.propose(index as u64 + 1).await.unwrap();
+            let status = node.status().await.unwrap();
+            assert_eq!(status.version, Some(1));
+            assert_mentions(status.upgrade_error.unwrap(), &format!("{method} is broken"));
+            upgraded.push(node);
+        }
+        for (index, node) in upgraded.into_iter().enumerate() {
+            node.kill().await;
+            cluster.restart(index).await.unwrap();
+        }
+        assert_rows(&cluster, 4).await;
+    }
+}
+
+#[tokio::test]
 async fn backup_and_survivor_restore_all_rows() {
     let dir = tempfile::tempdir().unwrap();
     let backup = dir.path().join("backup");
     let cluster = start_cluster(Raft, 1).await;
     append_and_compact(&cluster, 0, &[0]).await;
-    SimDisk::of_node(cluster.config(0)).state().failing_method = "export";
-    assert_mentions(cluster.node(0).backup(&backup).await.unwrap_err(), "export is broken");
+    for method in ["snapshot", "export"] {
+        SimDisk::of_node(cluster.config(0)).state().failing_method = method;
+        assert_mentions(cluster.node(0).backup(&backup).await.unwrap_err(), &format!("{method} is broken"));
+    }
     SimDisk::of_node(cluster.config(0)).state().failing_method = "";
     cluster.node(0).backup(&backup).await.unwrap();
 
@@ -331,6 +356,59 @@ async fn backup_and_survivor_restore_all_rows() {
     let joining = cluster.start_new_node().await.unwrap();
     cluster.change_voters(&[joining], &[]).await.unwrap();
     assert_rows(&cluster, 130).await;
+}
+
+#[tokio::test]
+async fn failed_restore_is_repeated() {
+    let dir = tempfile::tempdir().unwrap();
+    let backup = dir.path().join("backup");
+    let cluster = start_cluster(Raft, 1).await;
+    append_rows(cluster.node(0), 0..3).await;
+    let name = cluster.node(0).backup(&backup).await.unwrap().name;
+    let plan = ClusterPlan { backup: Some(name), nodes: 1, ..ClusterPlan::default() };
+    let mut config = Config::generate(dir.path().join("new"), &plan).unwrap().remove(0);
+    config.node.listen_peer.set_port(0);
+    config.node.segment_bytes = Some(1 << 20);
+    let disk = SimDisk::of_node(&config);
+
+    // Data from elsewhere is never replaced, not even by a second call.
+    disk.state().committed.rows.push(7);
+    for _ in 0..2 {
+        assert_mentions(Node::restore(&config, ledger::<1>, &backup).unwrap_err(), "did not come from this node's log");
+    }
+    disk.state().committed.rows.clear();
+
+    for method in ["install", "commit", "sync"] {
+        disk.state().failing_method = method;
+        assert_mentions(Node::restore(&config, ledger::<1>, &backup).unwrap_err(), &format!("{method} is broken"));
+    }
+    disk.state().failing_method = "";
+    Node::restore(&config, ledger::<1>, &backup).unwrap();
+    let node = Node::start(config, ledger::<1>).await.unwrap();
+    assert_eq!(node.read(|ledger| ledger.rows.len()).await, Ok(3));
+}
+
+#[tokio::test]
+async fn failed_export_keeps_sender_running() {
+    for (protocol, method) in [(Raft, "export"), (Paxos, "snapshot")] {
+        let mut cluster = start_with_lagging_node(protocol).await;
+        for node in 0..2 {
+            SimDisk::of_node(cluster.config(node)).state().failing_method = method;
+        }
+        cluster.restart(2).await.unwrap();
+        let first_error = async {
+            loop {
+                for node in 0..2 {
+                    if let Some(error) = cluster.node(node).status().await.unwrap().snapshot_error {
+                        return error;
+                    }
+                }
+                tokio::time::sleep(Duration::from_millis(20)).await;
+            }
+        };
+        assert_mentions(with_timeout(first_error).await, &format!("{method} is broken"));
+        append_rows(cluster.node(0), 120..121).await;
+    }
 }
 
 #[tokio::test]

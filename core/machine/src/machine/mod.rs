@@ -39,7 +39,7 @@ pub use fingerprint::Fingerprint;
 pub use quorumscope_base::snapshot::InvalidSnapshot;
 pub use rejection::CommandRejection;
 pub use typed::{
-    Context, DiskResult, DiskStateMachine, OnDisk, Position, Previous, SnapshotError, Snapshotter, StateMachine,
+    Batch, Context, DiskResult, DiskStateMachine, OnDisk, Position, Previous, SnapshotError, Snapshotter, StateMachine,
 };
 
 /// A deterministic state machine whose commands and results are bytes.
@@ -75,6 +75,10 @@ pub trait RawStateMachine: Sized {
     fn write_snapshot(&self, out: stream::Sink<'_>) {
         stream::put(out, &self.snapshot());
     }
+
+    /// Does the part of [`RawStateMachine::write_snapshot`] that may [fail](RawStateMachine::failure), so that no file
+    /// receives an incomplete snapshot.
+    fn prepare_stream(&self) {}
 
     /// Returns a copy that is used only to compute the digest and the snapshot, or `None` if copying is expensive.
     fn freeze(&self) -> Option<Self> {

@@ -7,8 +7,8 @@ mod previous;
 
 use core::time::Duration;
 
-pub(super) use disk::{Database, ExportFn};
-pub use disk::{DiskResult, DiskStateMachine, OnDisk, Position};
+pub use disk::{Batch, DiskResult, DiskStateMachine, OnDisk, Position};
+pub(super) use disk::{Database, ExportFn, Transaction};
 pub use previous::Previous;
 use quorumscope_base::types::{LogIndex, WallTime};
 use serde::Serialize;
@@ -60,8 +60,9 @@ pub trait StateMachine: Snapshotter + Send + Sized + 'static {
     /// The version of the rules and the formats. Raise it in a release that changes either, and implement
     /// [`previous`](Self::previous).
     ///
-    /// The new version becomes active once all voters run it. Until then, [`Context::version`] is the old one, and
-    /// `apply` must follow the old rules. Afterwards an older binary refuses to run.
+    /// The new version becomes active once all voters run it, and have rehearsed its migration. Until then,
+    /// [`Context::version`] is the old one, and `apply` must follow the old rules. Afterwards an older binary refuses to
+    /// run.
     const VERSION: u32 = 1;
 
     /// Applies a committed command.
@@ -119,8 +120,8 @@ pub trait StateMachine: Snapshotter + Send + Sized + 'static {
     const IS_ON_DISK: bool = false;
 
     #[doc(hidden)]
-    fn try_apply(&mut self, command: Self::Command, context: &Context) -> DiskResult<Self::Output> {
-        Ok(self.apply(command, context))
+    fn in_transaction(&mut self, _work: &mut dyn FnMut(&mut dyn Transaction<Self>) -> DiskResult) -> DiskResult {
+        Err("the state machine is not an `OnDisk`".into())
     }
 
     #[doc(hidden)]
@@ -178,7 +179,7 @@ impl Context {
     }
 }
 
-/// An error from saving or restoring a state. It stops the node.
+/// An error from saving or restoring a state.
 pub type SnapshotError = Box<dyn core::error::Error + Send + Sync>;
 
 /// Converts a state to a snapshot and back.
@@ -192,7 +193,7 @@ pub trait Snapshotter {
     /// Serializes the whole state.
     ///
     /// # Errors
-    /// An error stops the node before it compacts its log, so no data is lost.
+    /// After an error or a panic, the node keeps its log, reports the failure in its status, and tries again.
     fn save(&self) -> Result<Vec<u8>, SnapshotError>;
 
     /// Replaces the whole state with the output of [`save`](Self::save), which may come from another node.
@@ -211,6 +212,24 @@ pub trait Snapshotter {
     #[doc(hidden)]
     fn save_deterministic(&self) -> Result<Option<Vec<u8>>, SnapshotError> {
         Ok(None)
+    }
+
+    /// An independent copy, or `None` if `save` is hand-written.
+    #[doc(hidden)]
+    fn copy_by_serde(&self) -> Result<Option<Self>, SnapshotError>
+    where
+        Self: Sized,
+    {
+        Ok(None)
+    }
+
+    /// Converts the state to a type that lacks some of its fields.
+    #[doc(hidden)]
+    fn drop_new_fields<Old: Serialize + DeserializeOwned>(&self) -> Result<Old, SnapshotError>
+    where
+        Self: Sized,
+    {
+        Ok(encoding::decode(&self.save()?)?)
     }
 }
 
@@ -231,5 +250,13 @@ impl<T: Serialize + DeserializeOwned> Snapshotter for T {
 
     fn save_deterministic(&self) -> Result<Option<Vec<u8>>, SnapshotError> {
         Ok(Some(encoding::encode_deterministic(self)?))
+    }
+
+    fn copy_by_serde(&self) -> Result<Option<Self>, SnapshotError> {
+        Ok(Some(encoding::decode(&encoding::encode_checked(self)?)?))
+    }
+
+    fn drop_new_fields<Old: Serialize + DeserializeOwned>(&self) -> Result<Old, SnapshotError> {
+        Ok(encoding::drop_new_fields(self)?)
     }
 }

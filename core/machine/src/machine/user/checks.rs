@@ -3,11 +3,14 @@
 //! The checks in the log verify a replay only up to the last of them. For the entries after it, a node keeps a
 //! [`ReplayRecord`] of its own latest results.
 
+use std::sync::OnceLock;
+
 use quorumscope_base::types::{LogIndex, NodeId, WallTime};
 use serde::{Deserialize, Serialize};
 
 use super::agreement::{Agreement, Control, Hashes, Scope, Verdict};
-use super::{StateChange, UserMachine};
+use super::transaction::Target;
+use super::{StateChange, UserMachine, run_isolated};
 use crate::machine::RawStateMachine as _;
 use crate::machine::fingerprint::{Fingerprint, combine_hashes, hash_unordered};
 use crate::machine::typed::Context;
@@ -92,8 +95,11 @@ impl UserMachine {
 
     /// Fails a signed machine whose state has no fixed order. This includes the fields of a version that is not active yet.
     fn reject_hash_tables(&self) {
-        if self.is_signed {
-            self.inspect_state("saving the state", |state| state.save_deterministic(state.version()));
+        if self.is_signed
+            && let Some(state) = self.state.as_deref()
+            && let Ok(Some(reason)) = run_isolated("saving the state", || Ok(state.find_hash_table()))
+        {
+            self.fail(reason);
         }
     }
 
@@ -123,13 +129,30 @@ impl UserMachine {
     pub fn apply_control(&mut self, index: LogIndex, log_time: WallTime, sender: NodeId, control: &Control) {
         self.agreement.index = index;
         self.advance(log_time);
+        self.apply_control_in(&mut Target::Memory, log_time, sender, control);
+    }
+
+    /// Applies the control command in the current entry, after the expiries before it.
+    pub(super) fn apply_control_in(
+        &mut self,
+        target: &mut Target<'_>,
+        log_time: WallTime,
+        sender: NodeId,
+        control: &Control,
+    ) {
         self.agreement.on_control(sender, control);
         // A membership change activates nothing by itself, because a removed old binary may have to complete it.
         if matches!(control, Control::Announce(_))
             && let Some(version) = self.agreement.due_version()
         {
-            self.activate(Context::new(index, log_time).with_version(version));
+            match self.agreement.version {
+                Some(_) => self.agreement.open_activation(version, log_time),
+                None => self.activate(target, Context::new(self.agreement.index, log_time).with_version(version)),
+            }
+        } else if let Some(context) = self.agreement.complete_activation() {
+            self.activate(target, context);
         }
+        self.advance_in(target, log_time);
         self.update_checks(log_time);
     }
 
@@ -158,8 +181,7 @@ impl UserMachine {
 
     fn fail_diverged(&self, reference: &str, index: LogIndex) {
         let confirmed_index = self.agreement.last_confirmed(Scope::State);
-        let is_on_disk = self.state.as_ref().is_some_and(|state| state.database().is_some());
-        let advice = if is_on_disk { DATABASE_ADVICE } else { DIVERGENCE_ADVICE };
+        let advice = if self.is_on_disk { DATABASE_ADVICE } else { DIVERGENCE_ADVICE };
         let skipped_index = self.agreement.skipped;
         let cause = match &self.skip_error {
             Some(error) if skipped_index > confirmed_index => {
@@ -173,13 +195,10 @@ impl UserMachine {
         ));
     }
 
-    fn activate(&mut self, context: Context) {
+    fn activate(&mut self, target: &mut Target<'_>, context: Context) {
         let old_version = self.agreement.version;
-        let result =
-            self.modify_state(format_args!("activating version {}", context.version), |state| match old_version {
-                Some(old_version) => state.activate(old_version, &context),
-                None => state.check_version(context.version),
-            });
+        let action = format_args!("activating version {}", context.version);
+        let result = self.write(target, action, |writer| writer.activate(old_version, &context));
         if result.is_none() {
             return;
         }
@@ -187,10 +206,9 @@ impl UserMachine {
         self.agreement.version = Some(context.version);
         self.on_state_changed();
         if old_version.is_some() {
-            self.agreement.upgraded = context.index;
+            self.agreement.upgraded = self.agreement.index;
             self.notify(StateChange::Restored);
         }
-        self.advance(context.time);
     }
 
     fn compute_hashes(&mut self, scope: Scope, log_time: WallTime) -> Hashes {
@@ -217,7 +235,8 @@ impl UserMachine {
         }
 
         if is_byzantine && scope == Scope::Format {
-            let snapshot = self.save();
+            // A state that cannot be saved has an empty snapshot on all replicas. The next checkpoint reports that.
+            let snapshot = self.save_guarded(&OnceLock::new());
             self.agreement.state_bytes = snapshot.len() as u64;
             hashes.common = combine_hashes(hashes.common, hash_unordered(&snapshot));
         }
