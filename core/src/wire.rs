@@ -15,6 +15,7 @@
 //!    second or more.
 //! 3. A controller may send [`Frame::Command`] and receives one [`Frame::Done`] for each.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -57,7 +58,7 @@ pub const MAX_LINKS: usize = MAX_MEMBERS * MAX_MEMBERS * 2;
 /// it needs, and the smallest encoded record is seven bytes.
 pub const MAX_EXPANSION: usize = 160;
 
-/// The origin of the relay's own records. The relay records only gaps.
+/// The origin of the relay's own records, such as gaps.
 pub const RELAY: NodeId = NodeId(u32::MAX);
 
 /// The maximum number of batches per second that the relay sends to one observer.
@@ -70,7 +71,8 @@ pub enum Frame {
     Hello(Hello),
     /// The relay admits the connection with this role.
     Welcome(Role),
-    /// The description of the room's cluster. The host sends it to the relay, which forwards it to all connections.
+    /// The description of the room's cluster. The host sends it to the relay, which forwards it to all connections. A
+    /// node with direct peer connections sends its own, for a room that has no other.
     Cluster(ClusterInfo),
     /// A message between nodes.
     Peer(Envelope),
@@ -87,8 +89,8 @@ pub enum Frame {
     },
     /// A batch of records. Nodes and the host send these to the relay, which forwards them to observers.
     Records(Records),
-    /// Requests the full state of the receiver's nodes as records, in a batch that echoes `round`. An observer sends
-    /// this to the relay with round 0 to restart its stream.
+    /// Requests the full state of the receiver's nodes as records, up to a batch that echoes `round`. An observer
+    /// sends this to the relay with round 0 to restart its stream.
     Resync {
         /// The id of this request.
         round: u64,
@@ -107,7 +109,8 @@ pub enum Frame {
         /// The error, or `None` if the command was executed.
         problem: Option<Problem>,
     },
-    /// From the host to the relay: drop all traffic on these links. Replaces all earlier cuts.
+    /// From the host to the relay, or from the relay to a node that allows it: drop all traffic on these links.
+    /// Replaces all earlier cuts.
     Links {
         /// Sorted (from, to) pairs. Each pair is one direction.
         cut: Vec<(Endpoint, Endpoint)>,
@@ -122,6 +125,21 @@ pub enum Frame {
     Read(ClientRead),
     /// A client's request to a Byzantine replica.
     Signed(SignedRequest),
+}
+
+/// The links that a partition of `nodes` into `groups` cuts. The nodes that no group lists form one more group.
+#[must_use]
+pub fn links_between(groups: &[Vec<NodeId>], nodes: &[NodeId]) -> BTreeSet<(Endpoint, Endpoint)> {
+    let group_of = |node: &NodeId| groups.iter().position(|group| group.contains(node));
+    let mut links = BTreeSet::new();
+    for from in nodes {
+        for to in nodes {
+            if group_of(from) != group_of(to) {
+                links.insert((Endpoint::Node(*from), Endpoint::Node(*to)));
+            }
+        }
+    }
+    links
 }
 
 /// A connection's role, which determines its permissions.

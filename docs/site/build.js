@@ -48,7 +48,10 @@ function resolve(href, { source, base }) {
 
 /** Points an image at its copy in the site, and sets its width and height to prevent layout shift. */
 function place(image, { source, base }) {
-  const path = posix.join(posix.dirname(source), image.attrGet("src"));
+  const src = image.attrGet("src");
+  // A page that rustdoc also shows has the URLs of its images.
+  const rawFiles = `${reference.repository}/raw/main/`;
+  const path = src.startsWith(rawFiles) ? src.slice(rawFiles.length) : posix.join(posix.dirname(source), src);
   if (!images.has(path)) throw new Error(`${source} shows ${path}, which is no image in docs/`);
   image.attrSet("src", base + posix.relative("docs", path));
   for (const side of ["width", "height"]) image.attrSet(side, String(images.get(path)[side]));

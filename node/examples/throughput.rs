@@ -1,6 +1,6 @@
 //! Measures `propose` on a cluster in one process, with real sockets and disks.
 //!
-//! `cargo run --release -p quorumscope-node --example throughput -- [PROTOCOL] [CLIENTS] [SECONDS] [JOBS]`
+//! `cargo run --release -p quorumscope-node --example throughput -- [PROTOCOL] [CLIENTS] [SECONDS] [JOBS] [RELAY]`
 //!
 //! Each client writes 100 bytes at a time and waits for the result. The data directories are under `TMPDIR`.
 //!
@@ -8,11 +8,29 @@
 //! entries. The example then also prints the snapshots and the elections during the load, at the default election
 //! timeout. A Byzantine replica saves its state every 128 batches, but only stored snapshots count. HotStuff changes its
 //! leader with every block, and its elections are the views that timed out.
+//!
+//! `RELAY` is `none` by default. With `absent`, the nodes have a relay that does not run. With `stalled`, it admits them
+//! and then reads nothing. With `viewer`, this process also runs a relay, and a viewer that decodes all records.
 
 use std::collections::BTreeMap;
+use std::error::Error;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
-use quorumscope_node::{ClusterPlan, Config, Context, Handle, Node, ProtocolKind, RequestError, StateMachine};
+use futures_util::{SinkExt as _, StreamExt as _};
+use quorumscope_core::record::Body;
+use quorumscope_core::wire::{self, Frame, Hello};
+use quorumscope_node::runtime::settings::ROOM;
+use quorumscope_node::{ClusterPlan, Config, Context, Handle, Node, ProtocolKind, Relay, RequestError, StateMachine};
+use quorumscope_relay::{LIVE_PATH, PEER_PATH, RoomSettings, Settings, Tokens};
+use tokio::net::{TcpListener, TcpStream};
+use tokio_tungstenite::tungstenite::Message;
+
+/// The relay listens on the loopback address, and only for the duration of the benchmark.
+const TOKEN: &str = "the benchmark's token";
+
+static VIEWED_RECORDS: AtomicU64 = AtomicU64::new(0);
+static VIEWED_GAPS: AtomicU64 = AtomicU64::new(0);
 
 const VALUE_BYTES: usize = 100;
 
@@ -28,6 +46,60 @@ impl StateMachine for Store {
 
     fn apply(&mut self, (key, value): Self::Command, _: &Context) {
         self.0.insert(key, value);
+    }
+
+    fn label((key, _): &Self::Command) -> Option<String> {
+        Some(format!("set {key}"))
+    }
+}
+
+/// Starts what `RELAY` asks for, and returns the nodes' setting.
+async fn start_relay(mode: &str) -> Result<Option<Relay>, Box<dyn Error>> {
+    let listener = TcpListener::bind("127.0.0.1:0").await?;
+    let address = listener.local_addr()?;
+    match mode {
+        "none" => return Ok(None),
+        "absent" => drop(listener),
+        "stalled" => drop(tokio::spawn(async move {
+            while let Ok((stream, _)) = listener.accept().await {
+                tokio::spawn(admit_and_stall(stream));
+            }
+        })),
+        "viewer" => {
+            let tokens =
+                Tokens { node: TOKEN.into(), observer: TOKEN.into(), controller: String::new(), host: String::new() };
+            let rooms = vec![RoomSettings { name: ROOM.into(), tokens }];
+            let settings = Settings { listen: address, page: None, allowed_hosts: Vec::new(), rooms };
+            let relay = quorumscope_relay::Relay::from_listener(listener.into_std()?, settings)?;
+            relay.watch_any(ROOM);
+            tokio::spawn(relay.run(std::future::pending()));
+            tokio::spawn(view(format!("ws://{address}{LIVE_PATH}")));
+        }
+        _ => return Err("expected none, absent, stalled or viewer as RELAY".into()),
+    }
+    Ok(Some(Relay::new(format!("ws://{address}{PEER_PATH}"), TOKEN)))
+}
+
+/// Echoes the node's description of its cluster, which makes it record.
+async fn admit_and_stall(stream: TcpStream) -> Option<()> {
+    let mut socket = tokio_tungstenite::accept_async(stream).await.ok()?;
+    let Frame::Hello(hello) = Frame::decode(&socket.next().await?.ok()?.into_data()).ok()? else { return None };
+    socket.send(Message::Binary(Frame::Welcome(hello.role).encode())).await.ok()?;
+    let description = socket.next().await?.ok()?;
+    socket.send(description).await.ok()?;
+    std::future::pending().await
+}
+
+async fn view(url: String) -> Option<()> {
+    let (mut socket, _) = tokio_tungstenite::connect_async(url).await.ok()?;
+    let hello = Hello { role: wire::Role::Observer, room: ROOM.into(), token: TOKEN.into(), cluster: None };
+    socket.send(Message::Binary(Frame::Hello(hello).encode())).await.ok()?;
+    loop {
+        if let Ok(Frame::Records(batch)) = Frame::decode(&socket.next().await?.ok()?.into_data()) {
+            let gaps = batch.records.iter().filter(|record| matches!(record.body, Body::Gap { .. }));
+            VIEWED_GAPS.fetch_add(gaps.count() as u64, Relaxed);
+            VIEWED_RECORDS.fetch_add(batch.records.len() as u64, Relaxed);
+        }
     }
 }
 
@@ -67,17 +139,20 @@ async fn sum_counters(nodes: &[Node<Store>]) -> Result<Totals, RequestError> {
 }
 
 #[tokio::main]
-async fn main() -> Result<(), Box<dyn std::error::Error>> {
+async fn main() -> Result<(), Box<dyn Error>> {
     let argument_or = |position, default: &str| std::env::args().nth(position).unwrap_or_else(|| default.into());
     let protocol: ProtocolKind = argument_or(1, "raft").parse()?;
     let clients: u64 = argument_or(2, "64").parse()?;
     let seconds: u64 = argument_or(3, "5").parse()?;
     let jobs: u64 = argument_or(4, "0").parse()?;
+    let relay_mode = argument_or(5, "none");
+    let relay = start_relay(&relay_mode).await?;
 
     let dir = tempfile::tempdir()?;
     let plan = ClusterPlan { protocol, nodes: if protocol.is_byzantine() { 4 } else { 3 }, ..ClusterPlan::default() };
     let mut nodes = Vec::new();
     for mut config in Config::generate(dir.path(), &plan)? {
+        config.relay = relay.clone();
         if jobs > 0 {
             // All nodes share this machine's processors, and save their state at the same time.
             config.consensus.request_timeout = Some(Duration::from_secs(120));
@@ -119,6 +194,13 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
         let leader_changes = totals_after.leader_changes - totals_before.leader_changes;
         println!(
             "{protocol}, {jobs} jobs: {snapshots} snapshots, {elections} elections, {leader_changes} leader changes"
+        );
+    }
+    if relay_mode == "viewer" {
+        println!(
+            "the viewer received {} records, with {} gaps",
+            VIEWED_RECORDS.load(Relaxed),
+            VIEWED_GAPS.load(Relaxed)
         );
     }
     Ok(())

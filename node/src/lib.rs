@@ -38,7 +38,8 @@
 //! In production, build each node's configuration with [`Config::new`] or [`Config::generate`], call [`Node::init`]
 //! once, and then [`Node::start`] on every start.
 //!
-//! `quorumscope-lab` runs the same state machine in a deterministic simulator, under crashes and partitions.
+//! With a [`Relay`], a browser shows the running cluster. `quorumscope-lab` runs the same state machine in a deterministic
+//! simulator, under crashes and partitions.
 
 #[macro_use]
 mod doctest;
@@ -85,7 +86,7 @@ pub use {
     runtime::hooks::Hooks,
     runtime::observed::{Counters, LATENCY_BOUNDS_US},
     setup::backup::application::Backup,
-    setup::config::library::{Config, Member},
+    setup::config::library::{Config, Member, Relay},
     setup::config::{ConfigError, ProtocolKind},
     setup::keys::library::ClusterPlan,
     setup::keys::{Authority, KeysError, SecretKey},

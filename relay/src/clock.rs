@@ -32,10 +32,14 @@ impl RoomClock {
     }
 }
 
-fn wall_time_since_epoch(epoch_unix_us: u64) -> Time {
+/// The wall clock, in microseconds since the Unix epoch.
+pub(crate) fn unix_now_us() -> u64 {
     let since_unix_epoch = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
-    let unix_us = u64::try_from(since_unix_epoch.as_micros()).unwrap_or(u64::MAX);
-    Time(unix_us.saturating_sub(epoch_unix_us))
+    u64::try_from(since_unix_epoch.as_micros()).unwrap_or(u64::MAX)
+}
+
+fn wall_time_since_epoch(epoch_unix_us: u64) -> Time {
+    Time(unix_now_us().saturating_sub(epoch_unix_us))
 }
 
 /// The stream's time for a record that claims the time `claimed_time` and arrives at `now`.

@@ -7,6 +7,7 @@
 //! One lock protects the state. It is held only for short, synchronous steps.
 
 mod records;
+mod self_described;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -77,7 +78,11 @@ struct RoomState {
     reorder: Option<ReorderBuffer>,
     /// Whether the nodes run outside the host, so that the room only observes them.
     is_observe_only: bool,
-    /// Whether the node list has changed because a tab joined or left.
+    /// Whether the observed nodes describe their cluster themselves.
+    is_self_described: bool,
+    /// The relay's own last `LinksCut` record.
+    last_cut_record: Option<RecordId>,
+    /// Whether the node list has changed, for example because a tab joined or left.
     has_node_list_changed: bool,
 }
 
@@ -96,6 +101,8 @@ struct ConnectedNode {
     peer: Peer,
     /// Messages forwarded to this node but not yet delivered, with their senders.
     in_flight: BTreeMap<RecordId, Role>,
+    /// Whether the node lets the relay cut its links. `None` until it has described its cluster.
+    allows_cuts: Option<bool>,
 }
 
 impl Room {
@@ -113,6 +120,8 @@ impl Room {
             relay_record_count: 0,
             reorder: None,
             is_observe_only: false,
+            is_self_described: false,
+            last_cut_record: None,
             has_node_list_changed: false,
         };
         Self { settings, state: Mutex::new(state) }
@@ -132,6 +141,14 @@ impl Room {
         state.is_observe_only = true;
     }
 
+    /// Like [`Self::watch`], for whichever cluster the nodes describe.
+    pub(crate) fn watch_any(&self) {
+        let mut state = self.lock_state();
+        state.reorder = Some(ReorderBuffer::default());
+        state.is_observe_only = true;
+        state.is_self_described = true;
+    }
+
     /// Returns whether the hello carries the correct token for its role.
     pub(crate) fn accepts_token(&self, hello: &Hello) -> bool {
         self.settings.tokens.verify(hello.role, &hello.token)
@@ -148,7 +165,7 @@ impl Room {
         }
         match hello.role {
             Role::Node(node) => {
-                state.nodes.insert(node, ConnectedNode { peer, in_flight: BTreeMap::new() });
+                state.nodes.insert(node, ConnectedNode { peer, in_flight: BTreeMap::new(), allows_cuts: None });
                 state.send_to_host(&Frame::Joined(node));
             }
             Role::Host => {
@@ -208,6 +225,9 @@ impl Room {
             (Role::Node(node), Frame::Peer(envelope)) if envelope.from == node => state.forward_message(envelope),
             (Role::Node(node), Frame::Answer(response)) if response.from == node => state.forward_response(response),
             (Role::Node(_) | Role::Host, Frame::Records(records)) => return state.publish(role, records),
+            (Role::Node(node), Frame::Cluster(cluster)) if state.is_observe_only => {
+                return state.on_description(node, cluster);
+            }
             (Role::Host, Frame::Request(request)) => state.forward_request(request),
             (Role::Host, Frame::Signed(request)) => state.forward_signed(request),
             (Role::Host, Frame::Read(read)) => state.forward_read(read),
@@ -217,6 +237,10 @@ impl Room {
                 if let Some(PendingCommand { controller, number }) = state.pending_commands.remove(&number) {
                     state.send_done(controller, number, problem);
                 }
+            }
+            (Role::Controller, Frame::Command { number, command }) if state.is_self_described => {
+                let problem = state.execute(command).err();
+                state.send_done(connection_id, number, problem);
             }
             (Role::Controller, Frame::Command { number, command }) => {
                 if let Err(problem) = state.forward_command(connection_id, number, command) {
@@ -274,9 +298,11 @@ impl Room {
 impl RoomState {
     /// Checks that the room has capacity for the role in `hello`, and shows the cluster that it names.
     fn check_admission(&self, hello: &Hello) -> Result<(), Problem> {
+        let is_vacant = self.is_self_described && self.nodes.is_empty();
         if let Some(cluster) = &self.cluster
             && let Some(requested_id) = hello.cluster
             && cluster.id != requested_id
+            && !is_vacant
         {
             return Err(ErrorCode::WrongCluster.with_message("this room shows another cluster"));
         }
@@ -297,7 +323,7 @@ impl RoomState {
         if node.0 == 0 || node == RELAY {
             return Err(ErrorCode::NotAdmitted.with_message("nodes are numbered from 1"));
         }
-        if self.cluster.as_ref().is_some_and(|cluster| !cluster.nodes.contains(&node)) {
+        if !self.is_self_described && self.cluster.as_ref().is_some_and(|cluster| !cluster.nodes.contains(&node)) {
             return Err(ErrorCode::WrongCluster.with_message(format!("{node} is not a node of this room's cluster")));
         }
         if self.nodes.len() >= MAX_MEMBERS {

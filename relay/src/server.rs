@@ -177,6 +177,13 @@ impl Relay {
         }
     }
 
+    /// Like [`Self::watch`], for whichever cluster's nodes connect. If they all allow it, controllers may cut links.
+    pub fn watch_any(&self, room: &str) {
+        if let Some(room) = self.rooms.get(room) {
+            room.watch_any();
+        }
+    }
+
     /// The address that the relay listens on.
     #[must_use]
     pub fn address(&self) -> SocketAddr {

@@ -27,7 +27,7 @@ export const reducedMotion = (screen) => ({ ...screen, reducedMotion: "reduce" }
  * Runs `quorumscope serve` with `options` for the duration of `use({ url, live, stop })`. `url` is the page, and `live`
  * is the link that attaches to the native nodes.
  */
-async function withServer(options, use) {
+export async function withServer(options, use) {
   if (!existsSync(join(DIST, "index.html"))) throw new Error(`there is no page in ${DIST}; run \`cargo xtask page\``);
   const child = spawn(BINARY, ["serve", "--listen", "127.0.0.1:0", "--web-dir", DIST, ...options]);
   const closed = new Promise((resolve) => child.on("close", resolve));

@@ -5,6 +5,7 @@ import { readFileSync, statSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { startServer } from "../../docs/site/test/server.js";
+import { whileDepositing, withBank } from "../browser/bank.mjs";
 import {
   BINARY,
   DESKTOP,
@@ -244,6 +245,25 @@ test.describe(() => {
     await node.getByText(/tick/).first().waitFor();
     await node.screenshot({ path: join(ROOT, tab) });
   });
+});
+
+test.describe(() => {
+  test.use(light(DESKTOP));
+  const path = join(IMAGES, "bank.png");
+  redrawn.push(path);
+
+  test("bank", ({ lab, page }) =>
+    withBank("raft", async ({ live, nodes }) => {
+      await lab.open(live);
+      const old = await lab.leader();
+      const follower = nodes[old.id === "n1" ? "n2" : "n1"];
+      await whileDepositing(follower, ["ann 5", "bob 20", "ann 1"], () => lab.untilCommitted("ann +1", 3));
+      await nodes[old.id].kill();
+      await whileDepositing(follower, ["eve 7", "bob 3", "eve 10", "ann 8"], async () => {
+        await lab.untilCommitted("ann +8", 2);
+        await page.screenshot({ path: join(ROOT, path) });
+      });
+    }));
 });
 
 /** Writes for a few seconds, so that the cluster's present state has a visible width in the lanes. */

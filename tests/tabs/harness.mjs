@@ -8,17 +8,17 @@
 import { execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
 import { appendFileSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { delimiter, join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import WebSocket from "ws";
 import { axe as audit, launchOptions } from "../../wasm/package/element/test/harness.mjs";
 import { BINARY, DIST, ROOT, tool } from "../browser/fixtures.mjs";
+import { freePort } from "../browser/ports.mjs";
 
 const playwright = tool("@playwright/test");
 
-export { BINARY, DIST, ROOT, sleep };
+export { BINARY, DIST, ROOT, freePort, sleep };
 export const ENGINES = ["chromium", "firefox"];
 export const PHONE = { width: 390, height: 844 };
 
@@ -44,27 +44,6 @@ function installed(...names) {
   const found = names.flatMap((name) => dirs.map((dir) => join(dir, name))).find(existsSync);
   if (!found) throw new Error(`${names[0]} is not installed; ./test tabs installs it`);
   return found;
-}
-
-/** Stays below the ephemeral port range, so that no client takes a server's port while the server restarts. */
-// Browsers refuse to connect to port 10080, and to no higher one.
-let nextPort = 10_250 + (process.pid % 80) * 250;
-
-async function isFree(port) {
-  const server = createServer().listen(port, "127.0.0.1");
-  return once(server, "listening").then(
-    () => once(server.close(), "close"),
-    () => false,
-  );
-}
-
-/** Returns a base port such that `port + offset` is free for all `offsets`. */
-export async function freePort(offsets = [0]) {
-  for (;;) {
-    nextPort += 5;
-    const port = nextPort;
-    if ((await Promise.all(offsets.map((offset) => isFree(port + offset)))).every(Boolean)) return port;
-  }
 }
 
 /** Returns `{ processGroup, exited, newPage, newContext }`. `newPage` uses the profile; a new context has its own storage, in memory. */

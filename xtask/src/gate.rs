@@ -252,9 +252,11 @@ fn check_page_size() -> Result<()> {
 /// Runs `tests/page`. If the environment names a page or an executable, that one is not built.
 fn test_page() -> Result<()> {
     let mut command = tools::playwright("page")?;
-    if env::var_os("QUORUMSCOPE_BIN").is_none() {
-        Tier::Full.build_binaries()?;
-        command.env("QUORUMSCOPE_BIN", Tier::Full.binary());
+    for (variable, executable) in [("QUORUMSCOPE_BIN", Tier::Full.binary()), ("QUORUMSCOPE_BANK", Tier::Full.bank())] {
+        if env::var_os(variable).is_none() {
+            Tier::Full.build_binaries()?;
+            command.env(variable, executable);
+        }
     }
     if env::var_os("QUORUMSCOPE_PAGE").is_none() {
         build_missing_page()?;

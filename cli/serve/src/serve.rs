@@ -20,7 +20,7 @@ use quorumscope_core::types::{NodeId, TimeDelta};
 use quorumscope_relay::{
     PEER_PATH, Page, PresenterChannels, Relay, RelayError, RoomSettings, Settings, Switch, SwitchSettings, Tokens,
 };
-use quorumscope_server::config::{ConfigError, NodeConfig, ProtocolKind};
+use quorumscope_server::config::{ConfigError, NodeConfig, ProtocolKind, library};
 use quorumscope_server::{Daemon, EntropyError, Host, HostError, HostSettings, Presenter, ROOM, Tabs, random_token};
 
 use crate::number::integer;
@@ -51,7 +51,8 @@ const TEACHING_SNAPSHOT_CONFIG: SnapshotConfig = SnapshotConfig { retained_entri
   quorumscope serve
   quorumscope serve --protocol pbft
   quorumscope serve --nodes 5 --spares 1 --data state
-  quorumscope serve --class --max-tabs 60")]
+  quorumscope serve --class --max-tabs 60
+  quorumscope serve --watch-token-file relay.token")]
 pub struct Serve {
     /// Address to listen on; port 0 picks a free port [default: 127.0.0.1:8080, or 0.0.0.0:8080 with --class]
     #[arg(long, value_name = "ADDRESS:PORT", value_parser = parse_listen_address)]
@@ -77,6 +78,9 @@ pub struct Serve {
     /// Show the cluster of this node.toml instead of starting nodes. Its `relay.token_file` must hold the nodes' token
     #[arg(long, value_name = "FILE", conflicts_with_all = ["protocol", "nodes", "spares", "profile", "data"])]
     watch: Option<PathBuf>,
+    /// Show the cluster whose nodes connect with the token in this file, such as your own application's
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["protocol", "nodes", "spares", "profile", "data", "watch"])]
+    watch_token_file: Option<PathBuf>,
     /// Directory of the built page [default: the page embedded in the binary, or else dist]
     #[arg(long, alias = "page", value_name = "DIR")]
     web_dir: Option<PathBuf>,
@@ -101,7 +105,13 @@ impl Serve {
                 "the page cannot add spares to a {protocol} cluster; remove --spares"
             )));
         }
-        if !accepts_tabs(protocol) && (self.tabs.class || self.tabs.has_tab_options()) {
+        let wants_tabs = self.tabs.class || self.tabs.has_tab_options();
+        if self.watch_token_file.is_some() && (wants_tabs || self.tabs.tabs.is_some()) {
+            return Err(ServeError::Input(
+                "tabs cannot join with --watch-token-file; remove the options for tabs".into(),
+            ));
+        }
+        if !accepts_tabs(protocol) && wants_tabs {
             let remedy = "choose another --protocol, or remove the options for tabs";
             return Err(ServeError::Input(format!("a browser tab cannot run {protocol}; {remedy}")));
         }
@@ -191,10 +201,11 @@ fn serve_on_new_runtime(arguments: &Serve) -> Result<(), ServeError> {
 async fn serve(arguments: &Serve) -> Result<(), ServeError> {
     arguments.check_protocol_support()?;
     let page = find_page(arguments.web_dir.as_deref())?;
-    let watched = arguments.watch.as_ref().map(NodeConfig::load).transpose()?;
-    let node_token = match &watched {
-        Some(config) => read_node_token(config)?,
-        None => random_token()?,
+    let watched = arguments.watch.as_deref().map(load_watched_config).transpose()?;
+    let node_token = match (&watched, &arguments.watch_token_file) {
+        (Some(config), _) => read_node_token(config)?,
+        (None, Some(file)) => read_token(file).map_err(ServeError::Input)?,
+        (None, None) => random_token()?,
     };
     let tokens =
         Tokens { node: node_token, observer: random_token()?, controller: random_token()?, host: random_token()? };
@@ -218,10 +229,13 @@ async fn serve(arguments: &Serve) -> Result<(), ServeError> {
     let watched = watched.map(|config| (Daemon::describe(&config), config));
     if let Some((cluster, _)) = &watched {
         relay.watch(ROOM, cluster.clone());
-        if tab_options.tabs.is_none() {
-            print_links(address, &tokens, None, &watching_message);
-            return Ok(relay.with_presenter(PresenterChannels::default(), tokens).run(shutdown_signal()).await?);
-        }
+    } else if arguments.watch_token_file.is_some() {
+        relay.watch_any(ROOM);
+    }
+    let is_watching = watched.is_some() || arguments.watch_token_file.is_some();
+    if is_watching && tab_options.tabs.is_none() {
+        print_links(address, &tokens, None, &watching_message);
+        return Ok(relay.with_presenter(PresenterChannels::default(), tokens).run(shutdown_signal()).await?);
     }
 
     // Without tabs, the host only runs the native nodes.
@@ -343,6 +357,16 @@ pub fn read_token(file: &Path) -> Result<String, String> {
     }
 }
 
+fn load_watched_config(file: &Path) -> Result<NodeConfig, ServeError> {
+    match NodeConfig::load(file) {
+        Err(_) if library::Config::load(file).is_ok() => Err(ServeError::Input(format!(
+            "{} configures an application's node; pass its relay's token with --watch-token-file instead",
+            file.display()
+        ))),
+        result => Ok(result?),
+    }
+}
+
 fn read_node_token(config: &NodeConfig) -> Result<String, ServeError> {
     let file = config.relay.token_file.as_ref().ok_or(ServeError::NoRelay)?;
     read_token(file).map_err(ServeError::Input)
@@ -442,7 +466,12 @@ mod tests {
 
     #[test]
     fn options_must_fit_the_protocol() {
-        for line in ["--protocol hybrid --spares 1", "--protocol paxos --class", "--protocol hotstuff --max-tabs 2"] {
+        for line in [
+            "--watch-token-file token --class",
+            "--protocol hybrid --spares 1",
+            "--protocol paxos --class",
+            "--protocol hotstuff --max-tabs 2",
+        ] {
             assert_eq!(parse_arguments(line).check_protocol_support().unwrap_err().code(), 2, "{line}");
         }
         assert!(parse_arguments("--protocol paxos --spares 1").check_protocol_support().is_ok());

@@ -253,8 +253,8 @@ impl fmt::Display for RecordId {
 }
 
 /// A running 64-bit digest of a run or of a state.
+// Not `serde(transparent)`: an application's node recognizes digests by this name, to keep them out of its records.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-#[serde(transparent)]
 pub struct Digest(pub u64);
 
 impl fmt::Display for Digest {

@@ -186,10 +186,15 @@ impl RecordBatch {
     /// Encodes records in order, split into as many frames as the size limit requires.
     #[must_use]
     pub fn frames(records: impl IntoIterator<Item = Record>, at: Time) -> Vec<Bytes> {
+        Self::pack(records.into_iter().map(|record| Self::encode(&record)), at)
+    }
+
+    /// Like [`RecordBatch::frames`], for encoded records.
+    #[must_use]
+    pub fn pack(records: impl IntoIterator<Item = Bytes>, at: Time) -> Vec<Bytes> {
         let mut frames = Vec::new();
         let mut batch = Self::default();
-        for record in records {
-            let encoded = Self::encode(&record);
+        for encoded in records {
             if !batch.push(&encoded) {
                 frames.push(core::mem::take(&mut batch).finish(at));
                 batch.push(&encoded);

@@ -7,14 +7,13 @@ mod offline;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use quorumscope_core::wire::{ClusterInfo, StoreKind};
+use quorumscope_core::wire::ClusterInfo;
 use quorumscope_node::net::peers::Peers;
-use quorumscope_node::os::clock::unix_now_us;
 use quorumscope_node::runtime::handle::Handle;
 use quorumscope_node::runtime::hooks::{Hooks, NoHooks};
 use quorumscope_node::runtime::observed::TraceSpan;
 use quorumscope_node::runtime::{self, NodeError, Options, Tracing};
-use quorumscope_node::setup::config::{NodeConfig, Role};
+use quorumscope_node::setup::config::NodeConfig;
 use quorumscope_node::setup::kind::ClusterKind;
 use tokio::net::{TcpListener, TcpSocket};
 use tokio::sync::mpsc;
@@ -88,20 +87,8 @@ impl Daemon {
 
     /// Returns the cluster description for a relay that observes this cluster. Its time origin is set to now.
     #[must_use]
-    pub fn describe(NodeConfig { cluster, .. }: &NodeConfig) -> ClusterInfo {
-        let mut nodes: Vec<_> = cluster.members.iter().map(|member| member.id).collect();
-        nodes.sort_unstable();
-        ClusterInfo {
-            id: cluster.id,
-            name: cluster.name.clone(),
-            protocol: cluster.protocol.name().into(),
-            nodes,
-            voters: cluster.with_role(Role::Voter),
-            clients: Vec::new(),
-            epoch_unix_us: unix_now_us(),
-            abilities: Vec::new(),
-            store: StoreKind::Disk,
-        }
+    pub fn describe(config: &NodeConfig) -> ClusterInfo {
+        runtime::settings::describe(&config.replica())
     }
 
     /// Returns the node, for in-process requests.

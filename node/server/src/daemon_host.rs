@@ -14,7 +14,7 @@ use quorumscope_core::record::{
     Body, Command, ConditionKind, Direction, DropReason, Endpoint, OperationResult, Record, RequestError, Verdict,
 };
 use quorumscope_core::types::{NodeId, RecordId, RequestNumber};
-use quorumscope_core::wire::{Capability, ClusterInfo, ErrorCode, Frame, Problem, Records};
+use quorumscope_core::wire::{Capability, ClusterInfo, ErrorCode, Frame, Problem, Records, links_between};
 use quorumscope_node::net::link::{LinkEvent, RelayAddress, RelayLink};
 use quorumscope_node::os::clock::Clock;
 use quorumscope_node::setup::config::{ClientConfig, NodeConfig};
@@ -24,7 +24,7 @@ use tokio::task::JoinSet;
 
 use crate::Daemon;
 use crate::api::client::{Client, ClientError};
-use crate::host::{CLIENT, links_between};
+use crate::host::CLIENT;
 
 /// The number of REST clients, and so of concurrent operations.
 const CLIENT_COUNT: usize = 8;

@@ -38,7 +38,6 @@ mod tabs;
 
 use client::new_client;
 use commands::CommandProgress;
-pub(crate) use commands::links_between;
 use keys::ClusterKeys;
 use stores::StoredCluster;
 pub use tabs::{Presenter, TabSettings, Tabs, qr_code};

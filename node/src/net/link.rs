@@ -5,8 +5,9 @@
 use bytes::Bytes;
 use quorumscope_core::record::Record;
 use quorumscope_core::types::Time;
-use quorumscope_core::wire::{Frame, Hello, RecordBatch};
+use quorumscope_core::wire::{ErrorCode, Frame, Hello, RecordBatch, VERSION, WireError};
 
+use super::redact::Redactor;
 use super::socket::Socket;
 
 /// Maximum number of records buffered while disconnected.
@@ -40,6 +41,8 @@ pub struct RelayLink {
     pub is_up: bool,
     /// Whether frames were lost since the relay was last in sync.
     pub has_lost_frames: bool,
+    /// Only set if the records must not reveal commands or state.
+    redactor: Option<Redactor>,
 }
 
 impl RelayLink {
@@ -47,7 +50,12 @@ impl RelayLink {
     pub fn spawn(address: RelayAddress, seed: u64) -> Self {
         let hello = Frame::Hello(address.hello).encode();
         let socket = Socket::spawn(address.url, Some(hello), seed, decode_event, || LinkEvent::Down);
-        Self { socket, is_up: false, has_lost_frames: false }
+        Self { socket, is_up: false, has_lost_frames: false, redactor: None }
+    }
+
+    /// Makes [`Self::publish`] remove an application's data from all records.
+    pub(crate) fn redact_records(&mut self) {
+        self.redactor = Some(Redactor::new());
     }
 
     /// Handles a disconnect. The most recent frames may have been lost.
@@ -75,7 +83,11 @@ impl RelayLink {
     /// Sends the records, or keeps them while disconnected. Returns `false` if too many accumulated and were dropped.
     pub fn publish(&mut self, records: &mut Vec<Record>, now: Time) -> bool {
         if self.is_up {
-            for frame in RecordBatch::frames(records.drain(..), now) {
+            let frames = match &mut self.redactor {
+                Some(redactor) => RecordBatch::pack(redactor.encode_all(records), now),
+                None => RecordBatch::frames(records.drain(..), now),
+            };
+            for frame in frames {
                 self.enqueue(frame);
             }
         } else if records.len() > MAX_UNPUBLISHED_RECORDS {
@@ -93,12 +105,16 @@ impl RelayLink {
     }
 }
 
-/// Decodes a frame. Returns `None`, which closes the connection, if the relay rejected us or runs another version.
+/// Decodes a frame. Returns `None`, which closes the connection, if it is malformed. After a problem, the relay closes it.
 fn decode_event(bytes: Bytes) -> Option<LinkEvent> {
-    match Frame::decode(&bytes).ok()? {
-        Frame::Problem(_) => None,
-        Frame::Welcome(_) => Some(LinkEvent::Up),
-        frame => Some(LinkEvent::Frame(frame)),
+    match Frame::decode(&bytes) {
+        Ok(Frame::Welcome(_)) => Some(LinkEvent::Up),
+        Ok(frame) => Some(LinkEvent::Frame(frame)),
+        Err(WireError::Version { found }) => {
+            let text = format!("it has wire version {found}, but this node has {VERSION}; use the same release");
+            Some(LinkEvent::Frame(Frame::Problem(ErrorCode::WrongVersion.with_message(text))))
+        }
+        Err(_) => None,
     }
 }
 
@@ -109,6 +125,16 @@ mod tests {
     use tokio::net::TcpListener;
 
     use super::*;
+
+    #[tokio::test]
+    async fn queue_is_bounded_in_bytes() {
+        let hello = Hello { role: Role::Host, room: "room".into(), token: "token".into(), cluster: None };
+        let mut link = RelayLink::spawn(RelayAddress { url: "ws://127.0.0.1:1/peer".into(), hello }, 1);
+        let megabyte = Bytes::from(vec![0; 1 << 20]);
+        let queued = (0..1_000).take_while(|_| link.enqueue(megabyte.clone())).count();
+        assert_eq!(queued, 32);
+        assert!(link.has_lost_frames && link.socket.is_congested());
+    }
 
     #[tokio::test]
     async fn overflow_is_reported_once_after_queue_drains() {

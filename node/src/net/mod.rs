@@ -2,4 +2,5 @@
 
 pub mod link;
 pub mod peers;
+mod redact;
 pub mod socket;

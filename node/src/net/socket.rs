@@ -13,7 +13,7 @@ use quorumscope_core::types::TimeDelta;
 use quorumscope_core::wire::MAX_FRAME_BYTES;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
-use tokio::sync::{mpsc, watch};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, timeout};
 use tokio_rustls::TlsConnector;
@@ -25,6 +25,9 @@ use tokio_tungstenite::{WebSocketStream, client_async_with_config};
 
 /// Queue capacity in each direction: about one second of traffic on a busy node.
 const QUEUE_FRAMES: usize = 4_096;
+
+/// The capacity of the outgoing queue in bytes. It holds several states of a node with a full log.
+const QUEUE_BYTES: usize = 32 << 20;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -51,6 +54,9 @@ impl<T: AsyncRead + AsyncWrite + Unpin + Send> Stream for T {}
 
 type Connection = WebSocketStream<Box<dyn Stream>>;
 
+/// An outgoing frame, with its share of [`QUEUE_BYTES`].
+type QueuedFrame = (Bytes, OwnedSemaphorePermit);
+
 /// A connection that reconnects automatically until it is dropped.
 #[derive(Debug)]
 pub struct Socket<E> {
@@ -58,7 +64,9 @@ pub struct Socket<E> {
     pub events: mpsc::Receiver<E>,
     /// The error from the last connection attempt, or `None` if it succeeded.
     pub failure: watch::Receiver<Option<String>>,
-    outgoing_sender: mpsc::Sender<Bytes>,
+    outgoing_sender: mpsc::Sender<QueuedFrame>,
+    /// One permit for each free byte of the outgoing queue.
+    free_bytes: Arc<Semaphore>,
     task: JoinHandle<()>,
 }
 
@@ -100,7 +108,11 @@ impl<E: Send + 'static> Socket<E> {
                             backoff = MIN_BACKOFF;
                         }
                     }
-                    Err(error) => drop(failure_sender.send_replace(Some(error.to_string()))),
+                    Err(error) => {
+                        if failure_sender.send_replace(Some(error.to_string())).is_none() {
+                            tracing::warn!(url, %error, "cannot connect to the relay; retrying");
+                        }
+                    }
                 }
 
                 let delay = rng.duration((TimeDelta(backoff.0 / 2), backoff));
@@ -108,17 +120,19 @@ impl<E: Send + 'static> Socket<E> {
                 backoff = TimeDelta(backoff.0.saturating_mul(2)).min(MAX_BACKOFF);
             }
         });
-        Self { events, failure, outgoing_sender, task }
+        Self { events, failure, outgoing_sender, free_bytes: Arc::new(Semaphore::new(QUEUE_BYTES)), task }
     }
 
     /// Queues a frame. Returns `false` if the queue is full because the relay is not reading.
     pub fn send(&self, frame: Bytes) -> bool {
-        self.outgoing_sender.try_send(frame).is_ok()
+        let size = u32::try_from(frame.len()).unwrap_or(u32::MAX);
+        let Ok(permit) = Arc::clone(&self.free_bytes).try_acquire_many_owned(size) else { return false };
+        self.outgoing_sender.try_send((frame, permit)).is_ok()
     }
 
     /// Whether more than half of the outgoing queue is in use.
     pub fn is_congested(&self) -> bool {
-        self.outgoing_sender.capacity() < QUEUE_FRAMES / 2
+        self.outgoing_sender.capacity() < QUEUE_FRAMES / 2 || self.free_bytes.available_permits() < QUEUE_BYTES / 2
     }
 }
 
@@ -155,7 +169,7 @@ async fn connect(url: &str, greeting: Option<Bytes>) -> Result<Connection, Box<d
 /// Sends and receives frames until the connection closes.
 async fn run_session<E>(
     connection: &mut Connection,
-    outgoing: &mut mpsc::Receiver<Bytes>,
+    outgoing: &mut mpsc::Receiver<QueuedFrame>,
     incoming: &mpsc::Sender<E>,
     decode_event: fn(Bytes) -> Option<E>,
 ) {
@@ -176,10 +190,10 @@ async fn run_session<E>(
     };
 
     let writing = async {
-        while let Some(first_frame) = outgoing.recv().await {
+        while let Some((first_frame, _)) = outgoing.recv().await {
             let sending = async {
                 sink.feed(Message::Binary(first_frame)).await?;
-                while let Ok(frame) = outgoing.try_recv() {
+                while let Ok((frame, _)) = outgoing.try_recv() {
                     sink.feed(Message::Binary(frame)).await?;
                 }
                 sink.flush().await

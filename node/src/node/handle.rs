@@ -9,9 +9,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorumscope_core::driver::ProposeError;
-use quorumscope_core::machine::StateMachine;
 use quorumscope_core::machine::session::Sessions;
 use quorumscope_core::machine::user::{UserMachine, admit, decode_output, encode_command};
+use quorumscope_core::machine::{EncodingError, StateMachine};
 use quorumscope_core::protocol::ReadConsistency;
 use quorumscope_core::types::{LogIndex, NodeId, Term};
 use tokio::sync::watch;
@@ -30,6 +30,9 @@ use crate::storage::disk::Disk;
 
 /// The maximum size of an encoded command, in bytes.
 pub const MAX_COMMAND_BYTES: usize = 1 << 20;
+
+/// The maximum length of a command's label, in bytes.
+const MAX_LABEL_BYTES: usize = 128;
 
 /// The delay before a rejected read is tried again, and the interval at which a status is polled.
 pub(super) const RETRY_DELAY: Duration = Duration::from_millis(10);
@@ -106,7 +109,7 @@ impl<S: StateMachine> Handle<S> {
         &self,
         command: S::Command,
     ) -> impl Future<Output = Result<Applied<S::Output>, RequestError>> + Send + use<'_, S> {
-        let encoded = encode_command::<S>(&command, "");
+        let encoded = self.encode_with_label(&command);
         let adds_data = S::adds_data(&command);
         let shapes = if encoded.is_ok() { self.connection.unconfirmed_shapes(&command) } else { BTreeSet::new() };
         async move {
@@ -131,6 +134,19 @@ impl<S: StateMachine> Handle<S> {
             let output = output.map_err(|error| RequestError::InvalidOutput { index, error })?;
             Ok(Applied { index, epoch: term.instance(), term: term.within_instance(), output })
         }
+    }
+
+    /// Only a node with a relay labels its commands. A label never makes a command too large.
+    fn encode_with_label(&self, command: &S::Command) -> Result<Bytes, EncodingError> {
+        if self.connection.config.relay.is_some()
+            && let Some(label) = S::label(command)
+        {
+            let labelled = encode_command::<S>(command, &label[..label.floor_char_boundary(MAX_LABEL_BYTES)])?;
+            if labelled.len() <= MAX_COMMAND_BYTES {
+                return Ok(labelled);
+            }
+        }
+        encode_command::<S>(command, "")
     }
 
     /// Reads the state linearizably: `read` sees every command that completed, on any node, before the call.

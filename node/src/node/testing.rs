@@ -214,6 +214,14 @@ impl<S: StateMachine> TestCluster<S> {
         &self.deployment.configs[index]
     }
 
+    /// Returns a node's configuration, for changes that take effect at its next [restart](Self::restart).
+    ///
+    /// # Panics
+    /// Panics if the node does not exist.
+    pub fn config_mut(&mut self, index: usize) -> &mut Config {
+        &mut self.deployment.configs[index]
+    }
+
     /// Returns the authority that has issued the nodes' credentials.
     #[must_use]
     pub fn authority(&self) -> &Authority {

@@ -9,6 +9,7 @@ mod failures;
 mod in_code;
 mod operations;
 mod recovery;
+mod relay;
 mod stored_formats;
 mod tutorial;
 mod upgrade;

@@ -166,6 +166,7 @@ impl HostedStore {
     ) -> Result<RunningNode, NodeError> {
         let NodeSettings { node, cluster, config: protocol, relay, seed, clock } = settings;
         let settings = ReplicaSettings {
+            reporting: None,
             node: NodeSettings { node, cluster, config, relay, seed, clock },
             group: None,
             leader_zones: None,

@@ -17,6 +17,7 @@ use super::exports::OnDiskOptions;
 use super::hooks::{Hooks, NoHooks};
 use super::machine_thread::MachineThread;
 use super::protocols::NativeProtocol;
+use super::relay::Reporting;
 use super::replica::ReplicaSettings;
 use super::signatures::Keys;
 use super::tabs::TabRoom;
@@ -184,6 +185,9 @@ where
         let cluster = config.cluster.id;
         let clock = Clock::since_epoch(0);
         let relay = settings::relay(&config)?;
+        let reporting = relay
+            .as_ref()
+            .map(|_| Reporting { description: settings::describe(&config), is_redacted: config.is_application() });
         let seed = random_seed()?;
         let byzantine = keys.map(|keys| {
             let state = ByzantineState::new(&config, Arc::clone(&keys.members));
@@ -197,6 +201,7 @@ where
             election_timeout: settings::max_election_timeout(&config),
             log_limit: settings::log_limit(&config),
             byzantine,
+            reporting,
         };
 
         let mut replicas = Replicas::<P>::new(node, clock, Some((peers, packets)));

@@ -2,10 +2,16 @@
 //!
 //! The relay receives the node's records for the web app. For a node without direct peer connections, it also carries
 //! messages and client requests. If records are lost, the node reports the gap and sends its full state.
+//!
+//! A node with direct connections records only while the relay keeps up, and takes no orders from it. The exception is
+//! an application that allows the page to cut its links.
 
 use quorumscope_core::executor::Outgoing;
-use quorumscope_core::record::{Body, DropReason};
-use quorumscope_core::wire::{ClientResponse, Envelope, Frame, Records, decode_message, encode_message};
+use quorumscope_core::record::{Body, DropReason, Endpoint};
+use quorumscope_core::wire::{
+    Capability, ClientResponse, ClusterInfo, Envelope, ErrorCode, Frame, Problem, Records, decode_message,
+    encode_message,
+};
 
 use super::replica::Replica;
 use crate::net::link::LinkEvent;
@@ -14,12 +20,25 @@ use crate::runtime::protocols::NativeProtocol;
 /// Maximum number of frames buffered while paused. Models the socket buffers of a paused process.
 const MAX_PAUSED_FRAMES: usize = 1_024;
 
+/// What a node with direct connections tells its relay.
+#[derive(Clone, Debug)]
+pub(super) struct Reporting {
+    /// The cluster as this node's configuration describes it, with the commands that this node accepts.
+    pub(super) description: ClusterInfo,
+    /// Whether the records must not reveal commands or state.
+    pub(super) is_redacted: bool,
+}
+
 impl<P: NativeProtocol> Replica<P> {
     pub(super) fn on_relay_event(&mut self, event: LinkEvent) {
         let Some(relay) = &mut self.relay else { return };
         match event {
             // A node with direct connections starts recording only once it knows the relay's epoch.
-            LinkEvent::Up if self.peers.is_some() => {}
+            LinkEvent::Up if self.peers.is_some() => {
+                if let Some(Reporting { description, .. }) = &self.reporting {
+                    relay.socket.send(Frame::Cluster(description.clone()).encode());
+                }
+            }
             LinkEvent::Frame(Frame::Cluster(cluster)) if self.peers.is_some() => {
                 relay.is_up = true;
                 relay.has_lost_frames = false;
@@ -37,14 +56,17 @@ impl<P: NativeProtocol> Replica<P> {
                     self.executor.record_state(true, self.state.is_paused);
                 }
             }
-            LinkEvent::Down => relay.on_down(),
-            LinkEvent::Frame(Frame::Resync { round }) => {
-                self.publish_records();
-                self.executor.record_state(false, self.state.is_paused);
-                let at = self.executor.global_time();
-                let records = std::mem::take(&mut self.executor.recorder().records);
-                self.send_frame(&Frame::Records(Records { round: Some(round), at, records }));
+            LinkEvent::Down if self.peers.is_some() => {
+                relay.on_down();
+                self.executor.set_recording(false);
+                self.executor.recorder().records.clear();
+                // Nobody could heal the links without the relay.
+                self.cut_links(&[]);
             }
+            LinkEvent::Down => relay.on_down(),
+            LinkEvent::Frame(Frame::Problem(problem)) => self.on_relay_problem(problem),
+            LinkEvent::Frame(Frame::Links { cut }) => self.cut_links(&cut),
+            LinkEvent::Frame(Frame::Resync { round }) => self.on_resync(round),
             // A node with direct connections ignores messages and requests from the relay.
             LinkEvent::Frame(_) if self.peers.is_some() => {}
             LinkEvent::Frame(frame) if self.state.is_paused => {
@@ -57,6 +79,43 @@ impl<P: NativeProtocol> Replica<P> {
             }
             LinkEvent::Frame(frame) => self.on_relay_frame(frame),
         }
+    }
+
+    fn on_resync(&mut self, round: u64) {
+        self.publish_records();
+        let Some(relay) = &mut self.relay else { return };
+        // After a loss, the state follows once the queue has drained.
+        if !relay.has_lost_frames {
+            self.executor.record_state(false, self.state.is_paused);
+        }
+        let at = self.executor.global_time();
+        relay.publish(&mut self.executor.recorder().records, at);
+        relay.send(&Frame::Records(Records { round: Some(round), at, records: Vec::new() }));
+    }
+
+    /// Logs why the relay has closed the connection, unless the last attempt ended for the same reason.
+    fn on_relay_problem(&mut self, problem: Problem) {
+        let is_repeated = self.state.relay_problem.replace(problem.code) == Some(problem.code);
+        if !is_repeated && problem.code != ErrorCode::ShuttingDown {
+            tracing::warn!(reason = problem.text, "the relay has closed the connection; retrying");
+        }
+    }
+
+    /// Drops this node's messages on the links in `cut`, if the node allows that.
+    fn cut_links(&self, cut: &[(Endpoint, Endpoint)]) {
+        let (Some(reporting), Some(peers)) = (&self.reporting, &self.peers) else { return };
+        if !reporting.description.abilities.contains(&Capability::Links) {
+            return;
+        }
+        let mut unreachable_peers = Vec::new();
+        for link in cut {
+            if let (Endpoint::Node(from), Endpoint::Node(to)) = *link
+                && from == self.node
+            {
+                unreachable_peers.push(to);
+            }
+        }
+        peers.set_cut(&unreachable_peers);
     }
 
     pub(super) fn set_paused(&mut self, is_paused: bool) {
@@ -113,9 +172,11 @@ impl<P: NativeProtocol> Replica<P> {
     }
 
     /// Publishes pending records. If too many accumulate while disconnected, recording stops until the node reconnects.
+    /// On a node with direct connections it also stops while the relay's queue drains after an overflow.
     pub(super) fn publish_records(&mut self) {
         let Some(relay) = &mut self.relay else { return };
         if relay.take_loss() {
+            self.executor.set_recording(true);
             self.executor.record_state(true, self.state.is_paused);
         }
         if let Some(tabs) = &mut self.tabs
@@ -124,7 +185,8 @@ impl<P: NativeProtocol> Replica<P> {
             self.executor.reset_status();
         }
         let now = self.executor.global_time();
-        if !relay.publish(&mut self.executor.recorder().records, now) {
+        let is_published = relay.publish(&mut self.executor.recorder().records, now);
+        if !is_published || (relay.has_lost_frames && self.peers.is_some()) {
             self.executor.set_recording(false);
         }
     }

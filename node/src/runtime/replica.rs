@@ -16,7 +16,7 @@ use quorumscope_core::record::{Body, ConditionKind, Role};
 use quorumscope_core::snapshot::TakenSnapshot;
 use quorumscope_core::storage::DiskImage;
 use quorumscope_core::types::{LogIndex, MonoTime, NodeId, TimeDelta, WriteId};
-use quorumscope_core::wire::Frame;
+use quorumscope_core::wire::{ErrorCode, Frame};
 use tokio::sync::{Notify, mpsc, watch};
 use tokio::time::Instant;
 
@@ -29,6 +29,7 @@ use super::monitor::Monitor;
 use super::operator::ForwardedRequests;
 use super::packet::Outbound;
 use super::protocols::NativeProtocol;
+use super::relay::Reporting;
 use super::shared_log::SharedWriter;
 use super::signatures::Keys;
 use super::tabs::TabRoom;
@@ -60,6 +61,8 @@ pub(super) struct ReplicaSettings<C> {
     pub(super) log_limit: Option<u64>,
     /// Only set for Byzantine protocols. A hosted replica has keys, but no certificates and no backups.
     pub(super) byzantine: Option<(Option<ByzantineState>, Keys)>,
+    /// Only set for a node with a relay and direct connections.
+    pub(super) reporting: Option<Reporting>,
 }
 
 impl ReplicaSettings<raft::Config> {
@@ -75,6 +78,7 @@ impl ReplicaSettings<raft::Config> {
             election_timeout,
             log_limit: None,
             byzantine: None,
+            reporting: None,
         }
     }
 }
@@ -96,6 +100,7 @@ pub struct Replica<P: NativeProtocol> {
     pub(super) signer: Option<(u64, Arc<dyn Signer>)>,
     pub(super) byzantine: Option<ByzantineState>,
     pub(super) relay: Option<RelayLink>,
+    pub(super) reporting: Option<Reporting>,
     pub(super) peers: Option<Peers>,
     pub(super) tabs: Option<Box<dyn TabRoom>>,
     pub(super) writer: Writer<P::Hard>,
@@ -120,6 +125,8 @@ pub(super) struct ReplicaState {
     pub(super) is_paused: bool,
     /// Frames received from the relay while paused.
     pub(super) paused_frames: VecDeque<Frame>,
+    /// The reason for which the relay last closed the connection.
+    pub(super) relay_problem: Option<ErrorCode>,
     /// Set during shutdown: the deadline for transferring leadership.
     pub(super) stop_deadline: Option<Instant>,
     /// The error that made the store stop accepting writes.
@@ -164,7 +171,8 @@ impl<P: NativeProtocol> Replica<P> {
         peers: Option<Peers>,
         wakeup: Arc<Notify>,
     ) -> Result<Self, StartError> {
-        let ReplicaSettings { node, group, leader_zones, voters, election_timeout, log_limit, byzantine } = settings;
+        let ReplicaSettings { node, group, leader_zones, voters, election_timeout, log_limit, byzantine, reporting } =
+            settings;
         let NodeSettings { node, cluster, config, relay, seed, clock } = node;
         image.belongs_to(cluster, node).map_err(StoreError::from)?;
 
@@ -200,6 +208,13 @@ impl<P: NativeProtocol> Replica<P> {
             leader_zones,
         };
 
+        let mut relay = relay.map(|address| RelayLink::spawn(address, seed));
+        if let Some(relay) = &mut relay
+            && let Some(Reporting { is_redacted: true, .. }) = reporting
+        {
+            relay.redact_records();
+        }
+
         let (snapshot_sender, snapshot_receiver) = mpsc::unbounded_channel();
         let mut replica = Self {
             node,
@@ -213,7 +228,8 @@ impl<P: NativeProtocol> Replica<P> {
             has_input: true,
             signer,
             byzantine,
-            relay: relay.map(|address| RelayLink::spawn(address, seed)),
+            relay,
+            reporting,
             peers,
             tabs,
             writer,

@@ -12,10 +12,11 @@ use quorumscope_core::protocols::raft::{self, AllOn, SnapshotConfig};
 use quorumscope_core::protocols::{hotstuff, hybrid, paxos, pbft};
 use quorumscope_core::replica::pool::Limits;
 use quorumscope_core::types::TimeDelta;
-use quorumscope_core::wire::{self, Hello};
+use quorumscope_core::wire::{self, Capability, ClusterInfo, Hello, StoreKind};
 
 use super::NodeError;
 use crate::net::link::RelayAddress;
+use crate::os::clock::unix_now_us;
 use crate::runtime::signatures::{Keys, ReplicaSigner};
 use crate::setup::config::{ProtocolKind, ReplicaConfig, Role};
 use crate::storage::disk::{DiskSettings, Identity};
@@ -241,13 +242,39 @@ pub fn disk(config: &ReplicaConfig) -> DiskSettings {
     }
 }
 
-/// The address of the relay, if one is configured. Reads the token file.
+/// The address of the relay, if one is configured. Reads a server's token file.
 pub fn relay(config: &ReplicaConfig) -> Result<Option<RelayAddress>, NodeError> {
-    let Some(url) = &config.relay.url else { return Ok(None) };
-    let Some(file) = &config.relay.token_file else { return Ok(None) };
-    let read_error = |error| NodeError::Input(format!("{}: {error}; check `relay.token_file`", file.display()));
-    let token = std::fs::read_to_string(file).map_err(read_error)?.trim().into();
+    let (url, token) = if let Some(relay) = &config.relay {
+        (relay.url.clone(), relay.token.clone())
+    } else if let Some(url) = &config.server_relay.url
+        && let Some(file) = &config.server_relay.token_file
+    {
+        let read_error = |error| NodeError::Input(format!("{}: {error}; check `relay.token_file`", file.display()));
+        (url.clone(), std::fs::read_to_string(file).map_err(read_error)?.trim().into())
+    } else {
+        return Ok(None);
+    };
     let hello =
         Hello { role: wire::Role::Node(config.node.id), room: ROOM.into(), token, cluster: Some(config.cluster.id) };
-    Ok(Some(RelayAddress { url: url.clone(), hello }))
+    Ok(Some(RelayAddress { url, hello }))
+}
+
+/// Describes the cluster for a relay that observes it. The time origin is now.
+#[must_use]
+pub fn describe(config: &ReplicaConfig) -> ClusterInfo {
+    let cluster = &config.cluster;
+    let mut nodes: Vec<_> = cluster.members.iter().map(|member| member.id).collect();
+    nodes.sort_unstable();
+    let allows_faults = config.relay.as_ref().is_some_and(|relay| relay.allow_faults);
+    ClusterInfo {
+        id: cluster.id,
+        name: config.name[..config.name.floor_char_boundary(wire::MAX_NAME_BYTES)].into(),
+        protocol: cluster.protocol.name().into(),
+        nodes,
+        voters: cluster.with_role(Role::Voter),
+        clients: Vec::new(),
+        epoch_unix_us: unix_now_us(),
+        abilities: if allows_faults { vec![Capability::Links] } else { Vec::new() },
+        store: StoreKind::Disk,
+    }
 }

@@ -91,6 +91,14 @@ impl RoomState {
         self.stream.push(&record);
     }
 
+    /// Records the links that the relay has told the nodes to cut. A `cause` marks the record as a repetition.
+    pub(super) fn record_cuts(&mut self, cause: Option<RecordId>) -> RecordId {
+        let body = Body::LinksCut { cut: self.cut_links.iter().copied().collect() };
+        let record = Record { cause, ..self.new_relay_record(self.clock.now(), None, body) };
+        self.stream.push(&record);
+        record.id
+    }
+
     /// Stops tracking a message as in flight once it is delivered or dropped.
     fn untrack_message(&mut self, record: &Record) {
         if let Body::Delivered { message } | Body::Dropped { message, .. } = &record.body
@@ -109,6 +117,9 @@ impl RoomState {
         let Some(round) = self.stream.begin_round(members, Instant::now()) else { return };
 
         self.record_node_list();
+        if self.last_cut_record.is_some() {
+            self.record_cuts(self.last_cut_record);
+        }
         let frame = Frame::Resync { round };
         for member in self.nodes.values() {
             member.peer.send(&frame);

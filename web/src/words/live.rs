@@ -104,8 +104,8 @@ pub fn real_duration(period: &SlowMotionPeriod, protocol: ProtocolName) -> Strin
 pub const TRY_WRITE: &str = "Set a key in the Inspector, then read it back through another node.";
 /// Suggestion for a cluster whose links the page can cut.
 pub const TRY_PARTITION: &str = "Select a node to start a [[partition]], write again, and then heal it.";
-/// Suggestion for a cluster that the page only watches.
-pub const TRY_OUTSIDE: &str = "This page only watches. Write with “quorumscope kv”, or stop a node's process.";
+/// Suggestion for a cluster to which the page cannot write.
+pub const TRY_OUTSIDE: &str = "This page cannot write. Use the cluster's own client, or stop a node's process.";
 
 /// Suggestion for a cluster whose nodes the page can crash.
 #[must_use]

@@ -45,7 +45,12 @@ impl Tier {
     /// Builds the executables that tests start.
     pub fn build_binaries(self) -> Result<()> {
         let arguments = ["--profile", self.profile(), "--bin", "quorumscope", "--bin", "quorumscope-serve"];
-        paths::run(&mut paths::cargo_build(&arguments))
+        paths::run(paths::cargo_build(&arguments).args(["--example", "bank_node"]))
+    }
+
+    /// The path of the library's example that the page's tests run as a cluster.
+    pub fn bank(self) -> PathBuf {
+        self.binary().with_file_name("examples").join("bank_node")
     }
 }
 

@@ -14,7 +14,7 @@ use super::Evidence;
 use crate::{Bundle, request};
 
 /// The payload's prefix. No session payload and no other request of a replica starts with it.
-const PREFIX: [u8; 8] = *b"evidence";
+pub const PREFIX: [u8; 8] = *b"evidence";
 
 /// The base of the request numbers for evidence, one per culprit. A replica's other requests have lower numbers.
 const REQUEST_NUMBER_BASE: u64 = 1 << 40;

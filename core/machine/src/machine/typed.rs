@@ -89,6 +89,13 @@ pub trait StateMachine: Snapshotter + Send + Sized + 'static {
         true
     }
 
+    /// A short text for a command, such as `ann +5`. It is all that the relay and the live view learn of the command.
+    ///
+    /// A node that has a relay calls it in `propose`, and stores the first 128 bytes in the log with the command.
+    fn label(_command: &Self::Command) -> Option<String> {
+        None
+    }
+
     /// Returns a copy that later commands do not change, if making one is cheap, as with persistent data structures.
     ///
     /// Another thread then serializes the copy. By default the node serializes the state itself between two commands,

@@ -4,7 +4,7 @@
 //! proposals go through the host's client. Commands that require a simulation or are invalid in the node's current
 //! state are rejected with a reason.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use quorumscope_core::event::{ChangeRejection, TransferRejection};
@@ -13,7 +13,7 @@ use quorumscope_core::membership::MembershipChange;
 use quorumscope_core::protocol::{OperatorResponse, ReadConsistency};
 use quorumscope_core::record::{Body, Command, ConditionKind, Direction, Endpoint};
 use quorumscope_core::types::{NodeId, TimeDelta};
-use quorumscope_core::wire::{ErrorCode, Problem};
+use quorumscope_core::wire::{ErrorCode, Problem, links_between};
 
 use super::{CLIENT, DISCONNECT_TIMEOUT, HostLoop, HostedNode, Lifecycle};
 
@@ -218,20 +218,6 @@ impl HostLoop {
         self.cut = links_between(groups, nodes);
         self.record_cuts();
     }
-}
-
-/// Returns the directed links between `nodes` of different groups. Unlisted nodes form one additional group.
-pub(crate) fn links_between(groups: &[Vec<NodeId>], nodes: &[NodeId]) -> BTreeSet<(Endpoint, Endpoint)> {
-    let group_of = |node: &NodeId| groups.iter().position(|group| group.contains(node));
-    let mut links = BTreeSet::new();
-    for from in nodes {
-        for to in nodes {
-            if group_of(from) != group_of(to) {
-                links.insert((Endpoint::Node(*from), Endpoint::Node(*to)));
-            }
-        }
-    }
-    links
 }
 
 /// Whether a command has completed, or will complete asynchronously.

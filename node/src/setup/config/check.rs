@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use quorumscope_core::protocols::raft::{self, AllOn};
 use quorumscope_core::types::NodeId;
+use quorumscope_core::wire::{MAX_MEMBERS, MAX_NAME_BYTES};
 
 use super::library::{Cluster, Config, Member};
 use super::values::MAX_DURATION;
@@ -27,6 +28,9 @@ pub const MAX_SHARDS: u16 = 64;
 
 /// The zone is sent in the hello, whose size is limited.
 pub(crate) const MAX_ZONE_BYTES: usize = 64;
+
+/// `quorumscope serve` rejects a shorter token for its relay.
+const MIN_TOKEN_BYTES: usize = 16;
 
 /// The checks for every node.
 pub(super) fn check_common(config: &Config) -> Result<(), ConfigError> {
@@ -65,7 +69,6 @@ pub(super) fn check_server(config: &NodeConfig) -> Result<(), ConfigError> {
     ignored::check_for_server(config)?;
 
     let relay = &config.relay;
-    let is_websocket_url = |url: &String| url.starts_with("ws://") || url.starts_with("wss://");
     let has_relay = relay.tabs_host.is_none() || relay.url.is_some();
     require(has_relay, "tabs_host", "tabs connect through a relay; also set url and token_file in [relay]")?;
     require(
@@ -73,9 +76,33 @@ pub(super) fn check_server(config: &NodeConfig) -> Result<(), ConfigError> {
         "tabs_url",
         "tabs_url needs tabs_host; set that too",
     )?;
-    require(relay.tabs_url.iter().all(is_websocket_url), "tabs_url", "tabs_url must begin with ws:// or wss://")?;
+    require(
+        relay.tabs_url.as_deref().is_none_or(is_websocket_url),
+        "tabs_url",
+        "tabs_url must begin with ws:// or wss://",
+    )?;
     let is_complete = config.relay.url.is_some() == config.relay.token_file.is_some();
     require(is_complete, "relay", "[relay] needs both url and token_file; set both or neither")
+}
+
+/// Checks an application's relay.
+pub(super) fn check_relay(config: &Config) -> Result<(), ConfigError> {
+    let Some(relay) = &config.relay else { return Ok(()) };
+    let problem = "the relay's URL must begin with ws:// or wss://; use the one that `quorumscope serve` prints";
+    require(is_websocket_url(&relay.url), "relay.url", problem)?;
+    require(
+        (MIN_TOKEN_BYTES..=MAX_NAME_BYTES).contains(&relay.token.len()),
+        "relay.token_file",
+        format!(
+            "the relay's token must have {MIN_TOKEN_BYTES} to {MAX_NAME_BYTES} bytes; use the one in its token file"
+        ),
+    )?;
+    let problem = format!("the live view shows at most {MAX_MEMBERS} nodes; remove the relay");
+    require(config.cluster.members.len() <= MAX_MEMBERS, "relay", problem)
+}
+
+fn is_websocket_url(url: &str) -> bool {
+    url.starts_with("ws://") || url.starts_with("wss://")
 }
 
 /// Validates the shard count.

@@ -56,7 +56,7 @@ pub(super) fn check_for_library(config: &NodeConfig) -> Result<(), ConfigError> 
         ("node.emulated_latency", node.emulated_latency.is_some(), "does not emulate latency"),
         ("federation.security.signers", !federation.security.signers.is_empty(), no_api_reason),
         ("telemetry.otlp_endpoint", telemetry.otlp_endpoint.is_some(), "has no OTLP exporter"),
-        ("relay.url", relay.url.is_some(), "does not report to a relay"),
+        ("relay.tabs_host", relay.tabs_host.is_some(), "does not accept tabs"),
     ];
     reject_first("an application's node", &settings)
 }

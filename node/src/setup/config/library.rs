@@ -2,6 +2,7 @@
 //!
 //! Every node has these settings. The servers' `node.toml` adds its own, and `replica` extracts this part from it.
 
+use std::fmt;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
@@ -29,6 +30,32 @@ pub struct Config {
     pub consensus: Consensus,
     /// This node's key and certificates.
     pub credentials: Credentials,
+    /// The relay through which the live view shows this node. The default is `None`.
+    pub relay: Option<Relay>,
+}
+
+/// A node's connection to `quorumscope serve --watch-token-file`, whose live view then shows the cluster.
+///
+/// The relay learns the protocol's steps, the sizes of snapshots, and the [labels](crate::StateMachine::label) of
+/// commands. It receives no command, output or state, and no hash or signature of one. The node never waits for it,
+/// and records nothing while it is absent or too slow.
+///
+/// # Examples
+///
+/// ```
+/// # use quorumscope_node::*;
+/// # fn example(mut config: Config, token: String) {
+/// config.relay = Some(Relay::new("ws://127.0.0.1:8080/peer", token));
+/// # }
+/// ```
+#[derive(Clone)]
+pub struct Relay {
+    /// The relay's `ws://` or `wss://` URL.
+    pub url: String,
+    /// Whether the live view may cut this node's links to its peers. They heal when the node loses the relay. The
+    /// default is `false`.
+    pub allow_faults: bool,
+    pub(crate) token: String,
 }
 
 /// The settings that all nodes share.
@@ -101,6 +128,16 @@ struct NodeFile {
     #[serde(default)]
     consensus: Consensus,
     credentials: CredentialFiles,
+    relay: Option<RelaySection>,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct RelaySection {
+    url: String,
+    token_file: PathBuf,
+    #[serde(default)]
+    allow_faults: bool,
 }
 
 #[derive(Deserialize)]
@@ -178,12 +215,20 @@ impl Config {
         let config = if source.has_section("federation") {
             let server = NodeConfig::parse(&source)?;
             ignored::check_for_library(&server).map_err(locate)?;
-            server.to_library()
+            let mut config = server.to_library();
+            if let Some(url) = server.relay.url
+                && let Some(token_file) = server.relay.token_file
+            {
+                config.relay = Some(RelaySection { url, token_file, allow_faults: false }.read().map_err(locate)?);
+            }
+            config
         } else {
-            let NodeFile { cluster, mut node, consensus, credentials: mut files } = source.parse()?;
+            let NodeFile { cluster, mut node, consensus, credentials: mut files, mut relay } = source.parse()?;
             source.resolve_paths([&mut node.data, &mut files.ca, &mut files.certificate, &mut files.key].into_iter());
             let credentials = Credentials::read(&files.ca, &files.certificate, &files.key).map_err(locate)?;
-            Self { cluster, node, consensus, credentials }
+            source.resolve_paths(relay.iter_mut().map(|relay| &mut relay.token_file));
+            let relay = relay.map(RelaySection::read).transpose().map_err(locate)?;
+            Self { cluster, node, consensus, credentials, relay }
         };
         config.check().map_err(locate)?;
         Ok(config)
@@ -198,14 +243,44 @@ impl Config {
     ) -> Result<Self, ConfigError> {
         let listen_peer = values::listen_address(&check::local_member(&cluster, id)?.peer);
         let node = Local { id, data, listen_peer, max_format: None, segment_bytes: None };
-        let config = Self { cluster, node, consensus: Consensus::default(), credentials };
+        let config = Self { cluster, node, consensus: Consensus::default(), credentials, relay: None };
         config.check()?;
         Ok(config)
     }
 
     pub(crate) fn check(&self) -> Result<(), ConfigError> {
         check::check_common(self)?;
+        check::check_relay(self)?;
         check::check_earlier_joiners(self)
+    }
+}
+
+impl Relay {
+    /// A read-only connection to the relay at `url`. `token` is the content of the relay's token file: 16 to 128 bytes.
+    /// Surrounding whitespace is ignored.
+    #[must_use]
+    pub fn new(url: impl Into<String>, token: impl AsRef<str>) -> Self {
+        Self { url: url.into(), allow_faults: false, token: token.as_ref().trim().into() }
+    }
+}
+
+/// Omits the token.
+impl fmt::Debug for Relay {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Relay")
+            .field("url", &self.url)
+            .field("allow_faults", &self.allow_faults)
+            .finish_non_exhaustive()
+    }
+}
+
+impl RelaySection {
+    fn read(self) -> Result<Relay, ConfigError> {
+        let token = std::fs::read_to_string(&self.token_file).map_err(|error| {
+            let problem = format!("{}: {error}; copy the relay's token into it", self.token_file.display());
+            ConfigError::new("relay.token_file", problem)
+        })?;
+        Ok(Relay { allow_faults: self.allow_faults, ..Relay::new(self.url, token) })
     }
 }
 

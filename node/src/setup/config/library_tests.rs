@@ -178,3 +178,29 @@ fn server_file_loads_unless_it_needs_the_server() {
         assert_rejected(Config::load_with(&path, []), "has no effect: an application's node");
     }
 }
+
+#[test]
+fn relay_section_is_read_and_checked() {
+    const TOKEN: &str = "0123456789abcdef";
+    let library_dir = tempfile::tempdir().unwrap();
+    Config::generate(&library_dir, &ClusterPlan::default()).unwrap();
+    let server_dir = tempfile::tempdir().unwrap();
+    keys::generate(server_dir.path(), &keys::ClusterPlan::default()).unwrap();
+
+    for dir in [library_dir.path().join("n1"), server_dir.path().join("n1")] {
+        let load = |url: &str| {
+            let variables = [("QUORUMSCOPE_RELAY_URL", url), ("QUORUMSCOPE_RELAY_TOKEN_FILE", "relay.token")];
+            Config::load_with(dir.join("node.toml"), variables.map(|(name, value)| (name.into(), value.into())))
+        };
+        assert_rejected(load("ws://relay/peer"), "copy the relay's token into it");
+        std::fs::write(dir.join("relay.token"), "short").unwrap();
+        assert_rejected(load("ws://relay/peer"), "must have 16 to 128 bytes");
+        std::fs::write(dir.join("relay.token"), format!("{TOKEN}\n")).unwrap();
+        assert_rejected(load("http://relay/peer"), "must begin with ws://");
+
+        let config = load("ws://relay/peer").unwrap();
+        assert!(!format!("{config:?}").contains(TOKEN));
+        let relay = config.relay.unwrap();
+        assert_eq!((relay.token.as_str(), relay.allow_faults), (TOKEN, false));
+    }
+}

@@ -28,7 +28,10 @@ pub struct ReplicaConfig {
     /// The members outside this node's own region or level.
     remote_members: Vec<library::Member>,
     pub(crate) emulated_latency: Option<Duration>,
-    pub(crate) relay: Relay,
+    /// A server's `[relay]` section. An application's relay is in its `Config`.
+    pub(crate) server_relay: Relay,
+    /// The name under which the page shows the cluster.
+    pub(crate) name: String,
     /// Whether the application keeps its state on disk.
     pub(crate) is_on_disk: bool,
 }
@@ -57,7 +60,8 @@ impl ReplicaConfig {
             regions: Regions::default(),
             remote_members: Vec::new(),
             emulated_latency: None,
-            relay: Relay::default(),
+            server_relay: Relay::default(),
+            name: name.into(),
             is_on_disk: false,
             library: config,
         })
@@ -81,6 +85,11 @@ impl ReplicaConfig {
                  quorum, call `Node::retire` on the survivors, or restore a backup"
             ),
         }
+    }
+
+    /// Whether the node replicates an application's state machine.
+    pub(crate) fn is_application(&self) -> bool {
+        self.server_cluster.is_none()
     }
 
     pub(crate) fn key(&self) -> &SecretKey {
@@ -135,7 +144,8 @@ impl NodeConfig {
             regions: cluster.regions.clone(),
             remote_members: cluster.remote_members.iter().map(Member::to_library).collect(),
             emulated_latency: self.node.emulated_latency,
-            relay: self.relay.clone(),
+            server_relay: self.relay.clone(),
+            name: cluster.name.clone(),
             is_on_disk: false,
         }
     }
@@ -148,6 +158,7 @@ impl NodeConfig {
             node: library::Local { id, data: self.node.data.clone(), listen_peer, max_format, segment_bytes },
             consensus: self.consensus.clone(),
             credentials: self.credentials.clone(),
+            relay: None,
         }
     }
 }

@@ -95,6 +95,11 @@ pub trait DiskStateMachine: Send + Sized + 'static {
         short_type_name::<Self>()
     }
 
+    /// See [`StateMachine::label`].
+    fn label(_command: &Self::Command) -> Option<String> {
+        None
+    }
+
     /// See [`StateMachine::adds_data`].
     fn adds_data(_command: &Self::Command) -> bool {
         true
@@ -183,6 +188,10 @@ impl<D: DiskStateMachine> StateMachine for OnDisk<D> {
 
     fn name() -> &'static str {
         D::name()
+    }
+
+    fn label(command: &D::Command) -> Option<String> {
+        D::label(command)
     }
 
     fn adds_data(command: &D::Command) -> bool {

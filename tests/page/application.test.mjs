@@ -1,0 +1,41 @@
+// Tests that Live shows an application's own cluster, whose nodes are separate processes.
+
+import { whileDepositing, withBank } from "../browser/bank.mjs";
+import { expect, test } from "../browser/fixtures.mjs";
+
+// In one worker, the tests cannot choose the same ports.
+test.describe.configure({ mode: "default" });
+
+for (const [protocol, size, ruleName] of [
+  ["raft", 3, "append.store"],
+  ["pbft", 4, "committed.quorum"],
+]) {
+  test(`Live shows a bank's deposits and its leader's failure under ${protocol}`, ({ lab, page }) =>
+    withBank(protocol, async ({ live, nodes }) => {
+      await lab.open(live);
+      await expect(lab.nodes).toHaveCount(size);
+      expect(await nodes.n2.deposit("ann 5")).toBe("ann has 5");
+      await whileDepositing(nodes.n2, ["ann 5"], () => lab.untilCommitted("ann +5", size));
+      await lab.checkScreen("deposited");
+
+      const old = await lab.leader();
+      await lab.selectNode(old.id);
+      await expect(page.getByTestId(/^(menu-crash|menu-more|menu-partition|propose-set)$/)).toHaveCount(0);
+      await nodes[old.id].kill();
+      // A Byzantine replica suspects its primary only while a request waits.
+      const survivor = Object.keys(nodes).find((id) => id !== old.id);
+      await whileDepositing(nodes[survivor], ["bob 2"], () => lab.untilCommitted("bob +2", size - 1));
+      await lab.expectStatus(old.id, "crashed");
+      expect((await lab.leader(old.id)).term).toBeGreaterThan(old.term);
+      await lab.checkScreen("new leader");
+
+      await lab.openPanel("debugger");
+      const rule = page.locator(`[data-paper-rule="${ruleName}"]`).first();
+      await lab.click(rule.getByRole("button").first());
+      await lab.click("run-until");
+      const breakpoint = page.locator(`.selected[data-paper-rule="${ruleName}"]`);
+      await whileDepositing(nodes[survivor], ["eve 1"], () =>
+        expect(breakpoint).toHaveAttribute("data-outcome", "passed"),
+      );
+    }));
+}
