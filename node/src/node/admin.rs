@@ -45,8 +45,8 @@ enum Operation<'a> {
 impl<S: StateMachine> Handle<S> {
     /// Adds and removes voters, and waits until the change has committed. Call it on any voter.
     ///
-    /// Initialize and start each new node before you add it. Shut a removed node down afterwards, and never reuse its
-    /// ID.
+    /// Initialize and start each new node before you add it. Shut a removed node down afterwards, and never give its
+    /// ID to another node.
     ///
     /// - Under Raft and Paxos, new nodes first catch up as learners (Ongaro's thesis §4.2.1). `authority` is not needed.
     /// - Under a Byzantine protocol, `authority` must be the key of the cluster's certificate authority, because no
@@ -287,6 +287,11 @@ impl Connection {
         let mut members = observation.members;
         if members.is_joint() {
             return Err(AdminError::NotYet("another membership change is in progress; try again".into()));
+        }
+        if let Some(observer) = goal.voters.iter().find(|node| members.is_observer(**node)) {
+            return Err(AdminError::Rejected(format!(
+                "{observer} is an observer; call `remove_observer` first, and then `change_voters` again"
+            )));
         }
         while let Some(change) = goal.next_change(&members) {
             let index = administrator.begin_change(&change).await?;

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::marker::PhantomData;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -59,6 +60,8 @@ pub(super) struct Connection {
     pub(super) config: ReplicaConfig,
     pub(super) subscribers: Weak<Subscribers>,
     pub(super) verification: watch::Sender<Verification>,
+    /// Whether a peer has reported that this node is no longer a member.
+    pub(super) is_removed: AtomicBool,
 }
 
 /// The result of a command.

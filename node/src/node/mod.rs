@@ -30,6 +30,7 @@ use quorumscope_core::machine::session::Sessions;
 use quorumscope_core::machine::user::{Announcement, UserMachine};
 use quorumscope_core::snapshot::Snapshot;
 use tokio::sync::watch;
+use tokio::time::{Instant, sleep};
 
 use crate::net::peers::Peers;
 use crate::runtime::exports::OnDiskOptions;
@@ -41,7 +42,7 @@ use crate::setup::config::ReplicaConfig;
 use crate::setup::config::library::Config;
 use crate::storage::store::StoreError;
 use agreement::files::NodeSupervisor;
-use handle::{Connection, Handle};
+use handle::{Connection, Handle, RETRY_DELAY};
 use hook_queue::HookQueue;
 use subscription::Subscribers;
 
@@ -51,8 +52,8 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// A running node that replicates the state machine `S`.
 ///
 /// It dereferences to its [`Handle`], which sends the requests. Dropping the node kills it, which is as safe as a
-/// crash, but the data directory is unlocked only a moment later. Prefer [`Node::shutdown`], which waits for that and
-/// spares the cluster an election.
+/// crash, but the data directory is unlocked only a moment later. The next [`Node::start`] waits up to 5 seconds for
+/// that. Prefer [`Node::shutdown`], which waits itself and spares the cluster an election.
 pub struct Node<S> {
     running: RunningNode,
     handle: Handle<S>,
@@ -96,7 +97,7 @@ impl<S: StateMachine> Node<S> {
     /// # Errors
     /// Fails if the configuration is invalid, the peer address is in use, or the data directory is not initialized, is
     /// in use, or belongs to another node or state machine. Returns [`NodeError::DataLoss`] if it is damaged beyond
-    /// repair.
+    /// repair. After an error, the state is dropped and the data directory is unlocked.
     ///
     /// # Examples
     ///
@@ -190,8 +191,14 @@ impl<S: StateMachine> Node<S> {
         };
         let thread = MachineThread::start(lock, Box::new(build_machine))?;
 
-        let (running, connection) = start_runtime(listener, config, opened, thread, links, on_disk, hooks).await?;
+        let machine = thread.handle();
+        let started = start_runtime(listener, config, opened, thread, links, on_disk, hooks).await;
+        if started.is_err() {
+            wait_for_exit(&machine).await;
+        }
+        let (running, connection) = started?;
         let connection = Arc::new(connection);
+        Arc::clone(&connection).watch_for_removal();
         Arc::clone(&connection).maintain_agreement(Announcement::for_machine::<S>());
         Ok(Self { running, handle: Handle { connection, timeout, machine: PhantomData } })
     }
@@ -283,7 +290,15 @@ async fn open_data_directory(
     config: &ReplicaConfig,
     timeout: Duration,
 ) -> Result<(OpenedNode, MachineLock), NodeError> {
-    let opened = runtime::open_on(listener, config).await.map_err(|error| match error {
+    // A node that was dropped, or whose shutdown was cancelled, releases its store in the background.
+    let deadline = Instant::now() + timeout.min(STALL_TIMEOUT);
+    let opened = loop {
+        match runtime::open_on(listener, config).await {
+            Err(NodeError::Store(StoreError::Locked)) if Instant::now() < deadline => sleep(RETRY_DELAY).await,
+            result => break result,
+        }
+    };
+    let opened = opened.map_err(|error| match error {
         NodeError::Store(StoreError::NotFormatted) => NodeError::NotInitialized(config.node.data.clone()),
         NodeError::Store(cause) if cause.is_loss() => {
             NodeError::DataLoss { cause: Box::new(cause), remedy: config.remedy(config.node.id) }
@@ -367,6 +382,7 @@ fn start_runtime(
             config,
             subscribers,
             verification,
+            is_removed: false.into(),
         };
         Ok((running, connection))
     })

@@ -1,7 +1,12 @@
 //! A node's status, and waiting for it to change.
 
-use quorumscope_core::driver::Stall;
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
+
+use quorumscope_core::driver::{MembershipGoal, Stall};
 use quorumscope_core::machine::StateMachine;
+use quorumscope_core::membership::Membership;
 use quorumscope_core::protocol::Role;
 use quorumscope_core::protocols::hybrid::threat::Level;
 use quorumscope_core::types::{LogIndex, NodeId, Term};
@@ -12,6 +17,9 @@ use super::handle::{Connection, Handle, RETRY_DELAY};
 use crate::net::peers::Peers;
 use crate::runtime::health::Checks;
 use crate::runtime::observed::{Counters, Observation, ReplicaReading};
+
+/// The interval at which a Raft or Paxos node without a leader asks its peers whether it is still a member.
+const REMOVAL_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A node's own view of the cluster, which may be out of date.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -42,7 +50,8 @@ pub struct Status {
     pub observers: Vec<NodeId>,
     /// The progress of all other members, sorted by ID.
     pub peers: Vec<PeerStatus>,
-    /// The peers whose last handshake failed, each with the reason, such as another state machine or cluster.
+    /// The peers whose last handshake failed, each with the reason, such as another state machine or cluster. Former
+    /// members are left out.
     pub rejected_peers: Vec<(NodeId, String)>,
     /// Why the node is not ready for requests, or `None` if it is. After each start, a node is not ready until it has
     /// reached a quorum and caught up.
@@ -179,6 +188,52 @@ impl Connection {
         self.observe().await
     }
 
+    /// Spawns a task that notices the node's removal. A Raft or Paxos leader stops sending to a node that it removes,
+    /// so that node may never receive the entry.
+    pub(super) fn watch_for_removal(self: Arc<Self>) {
+        if self.config.cluster.protocol.is_byzantine() {
+            return;
+        }
+        tokio::spawn(async move {
+            tokio::select! {
+                biased;
+                _ = self.replica.failure() => {}
+                _ = self.poll_removal() => {}
+            }
+        });
+    }
+
+    async fn poll_removal(&self) -> Result<(), Rejection> {
+        let id = self.config.node.id;
+        let removal = MembershipGoal { removed: vec![id], ..MembershipGoal::default() };
+        loop {
+            sleep(REMOVAL_CHECK_INTERVAL).await;
+            let Observation { status, members, .. } = self.observe().await?;
+            if status.leader.is_some() {
+                self.is_removed.store(false, Relaxed);
+                continue;
+            }
+            if self.is_removed.load(Relaxed) || !members.contains(id) {
+                continue;
+            }
+            // A later membership change may have replaced the voters that this node knows.
+            let Some(peers) = self.peers.upgrade().map(|peers| peers.list()) else { continue };
+            for peer in peers.iter().filter(|peer| peer.connected) {
+                if self.administrator(Some(peer.node)).has_reached(&removal, status.applied).await {
+                    self.is_removed.store(true, Relaxed);
+                    break;
+                }
+            }
+        }
+    }
+
+    /// Whether `node` has left the cluster. New nodes take ascending IDs, so a non-member below a member is not joining.
+    fn is_former_member(&self, node: NodeId, members: &Membership) -> bool {
+        let has_been_member =
+            self.config.cluster.is_initial_member(node) || members.members().any(|member| member > node);
+        has_been_member && !members.contains(node)
+    }
+
     /// The inputs of health checks and metrics.
     pub(super) async fn health_inputs(&self) -> Result<(Peers, ReplicaReading), Rejection> {
         let observation = self.observe().await?;
@@ -189,7 +244,14 @@ impl Connection {
     async fn status(&self) -> Result<Status, Rejection> {
         let (links, reading) = self.health_inputs().await?;
         let not_ready = Checks::run(&self.config, &links, std::slice::from_ref(&reading)).not_ready;
-        let observation = reading.observation;
+        let mut observation = reading.observation;
+
+        // The node keeps dialling a former member, whose address may belong to its replacement by now.
+        observation.rejected_peers.retain(|(peer, _)| !self.is_former_member(*peer, &observation.members));
+        let is_member = observation.members.contains(self.config.node.id) && !self.is_removed.load(Relaxed);
+        if !is_member && matches!(observation.stall, None | Some(Stall::NoQuorum | Stall::Ordering)) {
+            observation.stall = Some(Stall::NotAMember);
+        }
 
         let other_members = observation.members.members().filter(|member| *member != self.config.node.id);
         let knows_peer_progress =

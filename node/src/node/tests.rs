@@ -7,6 +7,7 @@ mod divergence;
 mod encoding;
 mod failures;
 mod in_code;
+mod lifecycle;
 mod operations;
 mod recovery;
 mod relay;

@@ -86,7 +86,7 @@ pub enum StoreError {
     #[error("the data directory already contains a store; start the node on it, or choose an empty directory")]
     Formatted,
     /// The store is already open elsewhere.
-    #[error("another process is using the data directory; stop it, or give this node its own directory")]
+    #[error("a running node is using the data directory; stop it, or give this node its own directory")]
     Locked,
     /// The store belongs to another cluster, node, key or protocol.
     #[error("the store belongs to {0}; check the data directory and the configuration")]

@@ -42,6 +42,7 @@ const SKIPPED: [SkippedGroup; 7] = [
             "node::tests::encoding::serde_types_survive_snapshot::hotstuff",
             "node::tests::encoding::serde_types_survive_snapshot::hybrid",
             "node::tests::in_code::cluster_from_pem_grows",
+            "node::tests::lifecycle::removed_node",
             "node::tests::operations::",
             "node::tests::recovery::",
             "node::tests::relay::pbft_records",

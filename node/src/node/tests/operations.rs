@@ -79,7 +79,7 @@ async fn follower_changes_voters(protocol: ProtocolKind) {
     let mut cluster = start_bank_cluster(protocol).await;
     let new_index = cluster.start_new_node().await.unwrap();
     let new_node = cluster.node(new_index);
-    assert!(matches!(new_node.status().await.unwrap().stall, Some(Stall::NotAMember | Stall::NoQuorum)));
+    assert_eq!(new_node.status().await.unwrap().stall, Some(Stall::NotAMember));
 
     let follower = cluster.node(another_node(cluster.leader().await.unwrap()));
     let authority = Some(cluster.authority().key());
