@@ -82,9 +82,9 @@ pub use quorumscope_core::types::{LogIndex, NodeId, Term, TimeDelta, WallTime};
 pub use {
     quorumscope_core::driver::Stall,
     quorumscope_core::protocols::hybrid::threat::Level as ThreatLevel,
-    runtime::NodeError,
     runtime::hooks::Hooks,
     runtime::observed::{Counters, LATENCY_BOUNDS_US},
+    runtime::{NodeError, StopReason},
     setup::backup::application::Backup,
     setup::config::library::{Config, Member, Relay},
     setup::config::{ConfigError, ProtocolKind},
@@ -93,6 +93,18 @@ pub use {
     setup::tls::Credentials,
     storage::store::StoreError,
 };
+
+/// The details within [`KeysError`] and [`StoreError`].
+pub mod causes {
+    #[doc(inline)]
+    pub use {
+        crate::os::entropy::EntropyError,
+        crate::setup::secret::KeyFileError,
+        crate::storage::disk::{Damage, RepairRejection},
+        quorumscope_core::snapshot::LogBase,
+        quorumscope_core::storage::LogGap,
+    };
+}
 
 // The file is a symbolic link into `docs/`, which `cargo package` replaces with a copy.
 #[cfg(any(doc, doctest))]

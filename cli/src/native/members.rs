@@ -10,7 +10,7 @@ use quorumscope_core::types::NodeId;
 use quorumscope_federation::join::Permissions;
 use quorumscope_federation_server::GroupDaemon;
 use quorumscope_federation_server::federation::Invitation;
-use quorumscope_server::config::{Capacity, ClientConfig, NodeConfig, Role, parse_duration};
+use quorumscope_server::config::{Capacity, ClientConfig, InitialRole, NodeConfig, parse_duration};
 use quorumscope_server::{NodeError, StoreError};
 use serde_json::{Value, json};
 
@@ -193,7 +193,7 @@ fn join_federation(options: &JoinOptions) -> Result<Output, Failure> {
     let config = NodeConfig::load(&options.config).map_err(|error| Failure::input(error.to_string()))?;
     let node = config.node.id;
     let cluster = &config.cluster;
-    let joining_member = cluster.member(node).filter(|member| member.role == Role::Joining);
+    let joining_member = cluster.member(node).filter(|member| member.role == InitialRole::Joining);
     let (Some(member), Some(default_capacity)) = (joining_member, cluster.agents) else {
         return Err(Failure::input(format!(
             "{} is not a new node of a federation; {remedy}",

@@ -3,7 +3,7 @@
 use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 
-use quorumscope_server::config::{NodeConfig, Role};
+use quorumscope_server::config::{InitialRole, NodeConfig};
 use quorumscope_server::keys::ClusterPlan;
 
 use super::keys::ClusterOptions;
@@ -27,7 +27,7 @@ pub fn check_options(requested: &ClusterOptions, dir: &Path, files: &[PathBuf]) 
     let cluster = &config.cluster;
     let regions = &config.cluster.regions;
     let mut founders = Vec::from_iter(cluster.members.iter().chain(&cluster.remote_members));
-    founders.retain(|member| member.role != Role::Joining && !regions.is_gateway(member.id));
+    founders.retain(|member| member.role != InitialRole::Joining && !regions.is_gateway(member.id));
     founders.sort_by_key(|member| member.id);
     // All regions have the same layout and ids are assigned round-robin, so check only the first region.
     let founders = Vec::from_iter(founders.into_iter().step_by(regions.0.len().max(1)));
@@ -36,8 +36,11 @@ pub fn check_options(requested: &ClusterOptions, dir: &Path, files: &[PathBuf]) 
     let base_port = u32::from(config.node.listen_api.port()).checked_sub(config.node.id.0);
     let mut zones = requested.zones.iter().cycle().zip(&founders);
     let option_matches = [
-        ("--nodes", requested.nodes.is_none_or(|nodes| usize::from(nodes) == count_with_role(Role::Voter))),
-        ("--observers", requested.observers.is_none_or(|nodes| usize::from(nodes) == count_with_role(Role::Observer))),
+        ("--nodes", requested.nodes.is_none_or(|nodes| usize::from(nodes) == count_with_role(InitialRole::Voter))),
+        (
+            "--observers",
+            requested.observers.is_none_or(|nodes| usize::from(nodes) == count_with_role(InitialRole::Observer)),
+        ),
         ("--zones", zones.all(|(zone, member)| member.zone.as_ref() == Some(zone))),
         ("--latency", requested.latency.is_none() || requested.latency == config.node.emulated_latency),
         ("--protocol", requested.protocol.is_none_or(|protocol| protocol == cluster.protocol)),

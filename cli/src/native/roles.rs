@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use quorumscope_server::api::client::Client;
-use quorumscope_server::config::{ClientConfig, NodeConfig, Role};
+use quorumscope_server::config::{ClientConfig, InitialRole, NodeConfig};
 use serde_json::Value;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -43,7 +43,7 @@ pub async fn query_current_role(config: &NodeConfig) -> Option<&'static str> {
                 continue;
             }
             return match member_role(&status, &local_member.id.to_string().into()) {
-                None if config.cluster.agents.is_some() => Some(Role::Observer.name()),
+                None if config.cluster.agents.is_some() => Some(InitialRole::Observer.name()),
                 None => client.status_of(&local_member.api).await.ok().as_ref().map(non_member_role),
                 role => role,
             };

@@ -127,7 +127,7 @@ fn check_kind(config: &NodeConfig) -> Result<(), NodeError> {
 /// Waits until a node or the task that serves its API fails, and returns the reason.
 pub async fn wait_for_failure(node: &Handle, api: &mut JoinSet<String>) -> String {
     tokio::select! {
-        reason = node.failure() => reason,
+        reason = node.failure_message() => reason,
         Some(result) = api.join_next() => result.unwrap_or_else(|error| error.to_string()),
     }
 }
@@ -150,5 +150,6 @@ pub fn listen(config: &NodeConfig) -> Result<(TcpListener, SocketAddr), NodeErro
         let listener = socket.listen(LISTEN_BACKLOG)?;
         listener.local_addr().map(|bound_address| (listener, bound_address))
     };
-    bind().map_err(|error| NodeError::Listen(address, error))
+    let remedy = "choose another `listen_api`, or stop the process that uses it";
+    bind().map_err(|error| NodeError::System(format!("cannot listen on {address}: {error}; {remedy}")))
 }

@@ -3,7 +3,7 @@
 #[doc(inline)]
 pub use {
     crate::setup::config::library::{Cluster, Local},
-    crate::setup::config::{Consensus, Role},
+    crate::setup::config::{Consensus, InitialRole},
     quorumscope_core::crypto::PublicKey,
     quorumscope_core::protocols::raft::Profile,
 };

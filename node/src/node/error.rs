@@ -4,6 +4,8 @@ use quorumscope_core::driver::Stall;
 use quorumscope_core::machine::EncodingError;
 use quorumscope_core::types::{LogIndex, NodeId};
 
+use crate::runtime::StopReason;
+
 /// An error from a request that changes the state or the membership.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
@@ -94,7 +96,7 @@ pub enum Rejection {
     NotReady(Stall),
     /// The node has stopped, for this reason.
     #[error("the node has stopped: {0}")]
-    Stopped(String),
+    Stopped(StopReason),
 }
 
 /// Why the outcome of a request is unknown.
@@ -106,5 +108,5 @@ pub enum UnknownOutcome {
     TimedOut,
     /// The node stopped while the request was pending, for this reason.
     #[error("the node has stopped: {0}")]
-    Stopped(String),
+    Stopped(StopReason),
 }

@@ -22,6 +22,7 @@ use tracing::{Instrument as _, debug_span};
 use super::error::{Rejection, RequestError, UnknownOutcome};
 use super::subscription::{Subscribers, Subscription};
 use crate::net::peers::WeakPeers;
+use crate::runtime::StopReason;
 use crate::runtime::handle::{self as replica, Command, CommandResponse};
 use crate::runtime::machine_thread::{CallError, MachineHandle};
 use crate::runtime::observed::Observation;
@@ -283,7 +284,7 @@ impl<S: StateMachine> Handle<S> {
     /// # Ok(())
     /// # }
     /// ```
-    pub async fn stopped(&self) -> String {
+    pub async fn stopped(&self) -> StopReason {
         self.connection.replica.failure().await
     }
 }

@@ -28,9 +28,22 @@ const UPDATE_OVERHEAD_BYTES: usize = 128;
 /// The interval at which a node with subscribers checks for a stall.
 const STALL_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// A change to a node's state.
+/// A change to a node's state. Read the state again after an update of a kind that you do not know.
+///
+/// ```compile_fail,E0004
+/// # use quorumscope_node::*;
+/// fn is_command<S: StateMachine>(update: Update<S>) -> bool {
+///     // A later release may add variants, so this match needs an arm `_`.
+///     match update {
+///         Update::Applied { .. } => true,
+///         Update::Expired(_) | Update::Restored => false,
+///     }
+/// }
+/// ```
+#[non_exhaustive]
 pub enum Update<S: StateMachine> {
     /// The node applied a command. Retries of a command do not appear again.
+    #[non_exhaustive]
     Applied {
         /// The command's index and log time.
         context: Context,

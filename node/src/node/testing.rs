@@ -14,7 +14,6 @@ use tokio::time::{Instant, sleep};
 use super::Node;
 use super::error::{Rejection, RequestError};
 use super::handle::RETRY_DELAY;
-use crate::net::peers::PeerError;
 use crate::runtime::NodeError;
 use crate::runtime::hooks::NoHooks;
 use crate::setup::backup::application::Backup;
@@ -261,7 +260,7 @@ impl Deployment {
     /// Configures `count` more nodes, each on a free port.
     fn add_members(&mut self, count: u16, new_member: fn(NodeId, String) -> Member) -> Result<(), NodeError> {
         let any_port = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
-        let listen_error = |error| PeerError::Listen(any_port, error);
+        let listen_error = |error| NodeError::Listen(any_port, error);
         let mut issued = Vec::new();
         for _ in 0..count {
             let id = NodeId(self.members.len() as u32 + 1);

@@ -260,7 +260,7 @@ async fn subscription_continues_from_state_and_ends_at_shutdown() {
     let handle = cluster.node(1).handle();
     cluster.take(1).unwrap().shutdown().await;
     assert!(updates.next().await.is_none());
-    assert_eq!(handle.propose(deposit(1)).await, Err(Rejection::Stopped("it was shut down".into()).into()));
+    assert_eq!(handle.propose(deposit(1)).await, Err(Rejection::Stopped(crate::StopReason::Shutdown).into()));
 }
 
 /// HotStuff knows a leader in every view, so only the missing reports reveal that the node is alone.

@@ -1,11 +1,15 @@
-//! Startup errors of nodes and daemons.
+//! Why a node or a daemon does not start, or has stopped.
 
+use std::fmt;
 use std::io;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
+use quorumscope_core::executor;
 use quorumscope_core::protocols::raft::ConfigError;
+use quorumscope_core::types::LogIndex;
 
+use super::GroupId;
 use crate::net::peers::PeerError;
 use crate::os::entropy::EntropyError;
 use crate::setup::advice;
@@ -61,18 +65,97 @@ pub enum NodeError {
     /// The data directory is unusable.
     #[error(transparent)]
     Store(#[from] StoreError),
-    /// The node failed to start.
-    #[error(transparent)]
-    Start(#[from] StartError),
-    /// The peer transport failed to start.
-    #[error(transparent)]
-    Peers(#[from] PeerError),
-    /// The API address could not be bound.
-    #[error("cannot listen on {0}: {1}; choose another `listen_api`, or stop the process that uses it")]
+    /// The address for peers is in use, or is not one of this machine.
+    #[error("cannot listen for peers on {0}: {1}; stop the process that uses it, or change listen_peer")]
     Listen(SocketAddr, io::Error),
-    /// The operating system's random number generator is unavailable.
-    #[error(transparent)]
-    Entropy(#[from] EntropyError),
+    /// The operating system has denied a thread, a socket or random numbers, as described.
+    #[error("{0}")]
+    System(String),
+}
+
+/// Why a node has stopped. `Display` gives the fault and its remedy.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum StopReason {
+    /// The node was shut down, killed or dropped.
+    Shutdown,
+    /// The state machine or a hook has panicked or failed, or cannot decode a committed command, as described.
+    StateMachine(String),
+    /// The state machine cannot decode the node's snapshot, or the restored state has another digest.
+    InvalidSnapshot,
+    /// The node's results differ from those of a quorum. Its data directory is intact.
+    Diverged {
+        /// The log index at which the results were compared. The difference arose at or before it.
+        index: LogIndex,
+    },
+    /// A write to the data directory has failed with this error.
+    Storage(String),
+    /// The node itself has failed, as described.
+    Internal(String),
+}
+
+impl fmt::Display for StopReason {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Shutdown => f.write_str("it was shut down"),
+            Self::StateMachine(message) | Self::Internal(message) => f.write_str(message),
+            Self::InvalidSnapshot => executor::StopReason::InvalidSnapshot.fmt(f),
+            Self::Diverged { index } => executor::StopReason::Diverged { index: *index }.fmt(f),
+            Self::Storage(error) => executor::StopReason::Storage(error.clone()).fmt(f),
+        }
+    }
+}
+
+impl std::error::Error for StopReason {}
+
+impl StopReason {
+    pub(super) fn from_executor(reason: &executor::StopReason) -> Self {
+        match reason {
+            executor::StopReason::StateMachine(message) => Self::StateMachine(message.clone()),
+            executor::StopReason::InvalidSnapshot => Self::InvalidSnapshot,
+            executor::StopReason::Diverged { index } => Self::Diverged { index: *index },
+            executor::StopReason::Storage(error) => Self::Storage(error.clone()),
+            executor::StopReason::Invariant(_)
+            | executor::StopReason::WriterExited
+            | executor::StopReason::JoinRejected(_) => Self::Internal(reason.to_string()),
+        }
+    }
+}
+
+/// The first fatal error of a node.
+#[derive(Clone, Debug)]
+pub(super) struct Fatal {
+    pub(super) reason: StopReason,
+    /// The group that has failed, if the node has several.
+    pub(super) group: Option<GroupId>,
+}
+
+#[doc(hidden)]
+impl From<StartError> for NodeError {
+    fn from(error: StartError) -> Self {
+        match error {
+            StartError::Config(error) => Self::input(error),
+            StartError::Store(error) => Self::Store(error),
+            StartError::Thread(_) => Self::System(error.to_string()),
+        }
+    }
+}
+
+#[doc(hidden)]
+impl From<PeerError> for NodeError {
+    fn from(error: PeerError) -> Self {
+        match error {
+            PeerError::Listen(address, error) => Self::Listen(address, error),
+            PeerError::Tls(error) => Self::input(error),
+            PeerError::Entropy(error) => error.into(),
+        }
+    }
+}
+
+impl From<EntropyError> for NodeError {
+    fn from(error: EntropyError) -> Self {
+        Self::System(error.to_string())
+    }
 }
 
 impl NodeError {

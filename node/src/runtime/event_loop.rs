@@ -18,9 +18,10 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
+use super::error::Fatal;
 use super::handle::{Control, Handle};
 use super::protocols::NativeProtocol;
-use super::{GroupId, Replicas};
+use super::{GroupId, Replicas, StopReason};
 use crate::net::link::LinkEvent;
 use crate::net::peers::Inbox;
 use crate::storage::writer::WriteProgress;
@@ -198,7 +199,7 @@ impl<P: NativeProtocol> Drop for EventLoop<P> {
             let reason = "its event loop panicked, for example in a hook; the panic message is on standard error";
             self.replicas.fatal.send_modify(|fatal| {
                 if fatal.is_none() {
-                    *fatal = Some(reason.into());
+                    *fatal = Some(Fatal { reason: StopReason::Internal(reason.into()), group: None });
                 }
             });
         }

@@ -11,7 +11,7 @@ use std::time::Duration;
 pub use quorumscope_core::driver::{Command, CommandResponse, DEFAULT_TIMEOUT, Session, SessionRequest};
 use quorumscope_core::driver::{ProposeError, ProposeResponse, Request, Response};
 use quorumscope_core::entry::Proposal;
-use quorumscope_core::executor::StopReason;
+use quorumscope_core::executor;
 use quorumscope_core::log::Log;
 use quorumscope_core::machine::session::{OneOff, Owner};
 use quorumscope_core::membership::MembershipChange;
@@ -22,12 +22,13 @@ use quorumscope_core::types::{LogIndex, NodeId};
 use tokio::sync::{mpsc, oneshot, watch};
 
 use super::callers::Caller;
+use super::error::Fatal;
 use super::event_loop::LoopRequest;
 use super::groups::Groups;
 use super::machine::PendingBackup;
 use super::observed::Observation;
 use super::operator::{OperatorReport, OperatorRequest};
-use super::{Machine, StateCopy};
+use super::{Machine, StateCopy, StopReason};
 
 /// How often a membership change checks that the voters have caught up, and the interval between two checks. Together
 /// they cover several heartbeats or progress reports.
@@ -42,7 +43,7 @@ pub struct Handle {
     pub(super) position: usize,
     /// The replica's applied index.
     pub applied: watch::Receiver<LogIndex>,
-    pub(super) fatal: watch::Receiver<Option<String>>,
+    pub(super) fatal: watch::Receiver<Option<Fatal>>,
 }
 
 /// A read-only view of a replica between two steps.
@@ -70,7 +71,7 @@ pub(super) enum Control {
     Observe(oneshot::Sender<Observation>),
     LocalRead(Box<dyn FnOnce(&ReplicaView<'_>) + Send>),
     SetPaused(bool),
-    Halt(StopReason),
+    Halt(executor::StopReason),
     Byzantine(super::byzantine::Request),
     FireTimer,
     TakeSnapshot,
@@ -249,7 +250,7 @@ impl Handle {
     }
 
     /// Stops the node with a fatal error.
-    pub async fn halt(&self, reason: StopReason) {
+    pub async fn halt(&self, reason: executor::StopReason) {
         self.send(Control::Halt(reason)).await;
     }
 
@@ -263,20 +264,28 @@ impl Handle {
         self.call(Control::Observe).await
     }
 
-    /// Waits for a fatal error or the end of the event loop, and returns its description. The node rejects requests
-    /// from then on.
-    pub async fn failure(&self) -> String {
+    /// Waits for a fatal error or the end of the event loop. The node rejects requests from then on.
+    pub async fn failure(&self) -> StopReason {
         drop(self.fatal.clone().wait_for(Option::is_some).await);
-        self.fatal.borrow().clone().unwrap_or_else(|| SHUTDOWN_REASON.into())
+        self.stop_reason().unwrap_or(StopReason::Shutdown)
+    }
+
+    /// Like [`Self::failure`], as a message that names the failed group of a node with several.
+    pub async fn failure_message(&self) -> String {
+        let reason = self.failure().await;
+        match self.fatal.borrow().as_ref().and_then(|fatal| fatal.group) {
+            Some(group) => format!("group {}: {reason}", group.0),
+            None => reason.to_string(),
+        }
     }
 
     /// Why the node no longer accepts requests, or `None` if it is running.
     #[must_use]
-    pub fn stop_reason(&self) -> Option<String> {
-        if let Some(reason) = self.fatal.borrow().clone() {
-            return Some(reason);
+    pub fn stop_reason(&self) -> Option<StopReason> {
+        if let Some(fatal) = &*self.fatal.borrow() {
+            return Some(fatal.reason.clone());
         }
-        if self.requests.is_closed() { Some(SHUTDOWN_REASON.into()) } else { None }
+        if self.requests.is_closed() { Some(StopReason::Shutdown) } else { None }
     }
 
     async fn send(&self, control: Control) -> bool {
@@ -322,8 +331,6 @@ fn into_propose_response(response: Response) -> Result<ProposeResponse, ProposeE
 fn into_session(response: Response) -> Result<Session, ProposeError> {
     if let Response::Opened(session) = response { Ok(session) } else { Err(ProposeError::Stopped) }
 }
-
-const SHUTDOWN_REASON: &str = "it was shut down";
 
 impl fmt::Debug for Handle {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

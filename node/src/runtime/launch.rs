@@ -27,7 +27,7 @@ use crate::net::link::RelayAddress;
 use crate::net::peers::{Inbox, Peers};
 use crate::os::clock::Clock;
 use crate::os::entropy::random_seed;
-use crate::setup::config::{ProtocolKind, ReplicaConfig, Role};
+use crate::setup::config::{InitialRole, ProtocolKind, ReplicaConfig};
 use crate::storage::disk::{Disk, DiskStore, StorableState};
 use crate::storage::store::{Store, StoreError};
 
@@ -197,7 +197,7 @@ where
             node: NodeSettings { node, cluster, config: protocol, relay, seed, clock },
             group: None,
             leader_zones: None,
-            voters: config.cluster.with_role(Role::Voter),
+            voters: config.cluster.with_role(InitialRole::Voter),
             election_timeout: settings::max_election_timeout(&config),
             log_limit: settings::log_limit(&config),
             byzantine,

@@ -47,7 +47,7 @@ pub mod signatures;
 pub mod tabs;
 pub mod verification;
 
-pub use error::{NodeError, StartError};
+pub use error::{NodeError, StartError, StopReason};
 pub use event_loop::{Event, Extension, RunningNode};
 pub(crate) use launch::open_on;
 pub use launch::{NodeSettings, OpenedNode, Options, open, open_store, start_relayed};

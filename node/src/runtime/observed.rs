@@ -91,6 +91,7 @@ pub const LATENCY_BOUNDS_US: [u64; 14] =
 
 /// Totals since a node started.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct Counters {
     /// Elections in which this node was a candidate. Under PBFT and the hybrid, the view changes that it joined. Under
     /// `HotStuff`, the views in which it timed out.

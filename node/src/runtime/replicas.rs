@@ -13,6 +13,7 @@ use tokio::sync::{Notify, mpsc, watch};
 use tracing::Instrument as _;
 
 use super::driver::connected_peers;
+use super::error::Fatal;
 use super::event_loop::{Event, EventLoop, Extension, LoopRequest, RunningNode};
 use super::handle::{Control, Handle};
 use super::packet::{MAX_BATCH_PACKETS, Outbound, Packet, take_packet};
@@ -49,7 +50,7 @@ pub struct Replicas<P: NativeProtocol> {
     /// Signals a finished write or snapshot.
     pub(super) wakeup: Arc<Notify>,
     /// The reason for the node's first fatal error.
-    pub(super) fatal: watch::Sender<Option<String>>,
+    pub(super) fatal: watch::Sender<Option<Fatal>>,
     requests: mpsc::WeakSender<LoopRequest>,
     /// The channels that `spawn` moves into the event loop.
     inboxes: Option<Inboxes>,
@@ -133,11 +134,8 @@ impl<P: NativeProtocol> Replicas<P> {
     pub fn fail(&mut self, reason: &StopReason) {
         if !self.has_failed() {
             let halted = self.replicas.iter().find(|replica| replica.executor.stop_reason() == Some(reason));
-            let message = match halted.and_then(|replica| replica.group) {
-                Some(group) => format!("group {}: {reason}", group.0),
-                None => reason.to_string(),
-            };
-            self.fatal.send_replace(Some(message));
+            let group = halted.and_then(|replica| replica.group);
+            self.fatal.send_replace(Some(Fatal { reason: super::StopReason::from_executor(reason), group }));
         }
         for replica in &mut self.replicas {
             replica.halt(reason.clone());

@@ -18,7 +18,7 @@ use super::NodeError;
 use crate::net::link::RelayAddress;
 use crate::os::clock::unix_now_us;
 use crate::runtime::signatures::{Keys, ReplicaSigner};
-use crate::setup::config::{ProtocolKind, ReplicaConfig, Role};
+use crate::setup::config::{InitialRole, ProtocolKind, ReplicaConfig};
 use crate::storage::disk::{DiskSettings, Identity};
 
 /// Default snapshot thresholds: log entries and log bytes. Either one triggers a snapshot.
@@ -64,7 +64,7 @@ fn saturating_u32(number: u64) -> u32 {
 
 /// The profile's Raft settings, with the timeouts overridden by the configuration.
 pub fn raft_timing(config: &ReplicaConfig) -> raft::Config<AllOn> {
-    let mut raft = raft::Config::of(config.consensus.profile, config.cluster.with_role(Role::Voter), AllOn);
+    let mut raft = raft::Config::of(config.consensus.profile, config.cluster.with_role(InitialRole::Voter), AllOn);
     if let Some(min_timeout) = config.consensus.election_timeout.map(time_delta) {
         raft.election_timeout = (min_timeout, TimeDelta(min_timeout.0.saturating_mul(2)));
         raft.heartbeat = TimeDelta(min_timeout.0 / 3);
@@ -224,8 +224,8 @@ pub fn hotstuff(config: &ReplicaConfig) -> Result<(hotstuff::Config<AllOn>, Keys
 
 /// The cluster's initial membership.
 pub fn initial_members(config: &ReplicaConfig) -> Membership {
-    let observers = config.cluster.with_role(Role::Observer);
-    Membership { observers, ..Membership::from_voters(config.cluster.with_role(Role::Voter)) }
+    let observers = config.cluster.with_role(InitialRole::Observer);
+    Membership { observers, ..Membership::from_voters(config.cluster.with_role(InitialRole::Voter)) }
 }
 
 /// The settings of the node's store.
@@ -271,7 +271,7 @@ pub fn describe(config: &ReplicaConfig) -> ClusterInfo {
         name: config.name[..config.name.floor_char_boundary(wire::MAX_NAME_BYTES)].into(),
         protocol: cluster.protocol.name().into(),
         nodes,
-        voters: cluster.with_role(Role::Voter),
+        voters: cluster.with_role(InitialRole::Voter),
         clients: Vec::new(),
         epoch_unix_us: unix_now_us(),
         abilities: if allows_faults { vec![Capability::Links] } else { Vec::new() },

@@ -164,14 +164,14 @@ pub struct Member {
     pub zone: Option<String>,
     /// The member's role in the initial membership.
     #[serde(default)]
-    pub role: Role,
+    pub role: InitialRole,
 }
 
 /// A member's role in the initial membership. Later changes are recorded in the log, not in the configuration.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, IntoStaticStr)]
 #[serde(rename_all = "lowercase")]
 #[strum(serialize_all = "lowercase")]
-pub enum Role {
+pub enum InitialRole {
     /// A voting member.
     #[default]
     Voter,
@@ -408,7 +408,7 @@ impl Cluster {
 
     /// Returns the IDs of the members with this role, in ascending order.
     #[must_use]
-    pub fn with_role(&self, role: Role) -> Vec<NodeId> {
+    pub fn with_role(&self, role: InitialRole) -> Vec<NodeId> {
         let mut ids: Vec<_> =
             self.members.iter().filter(|member| member.role == role).map(|member| member.id).collect();
         ids.sort_unstable();
@@ -465,7 +465,7 @@ impl std::str::FromStr for ProtocolKind {
     }
 }
 
-impl Role {
+impl InitialRole {
     /// The name used in configuration files.
     #[must_use]
     pub fn name(self) -> &'static str {

@@ -22,8 +22,8 @@ use tokio_rustls::rustls::pki_types::ServerName;
 
 use crate::os::entropy::EntropyError;
 use crate::setup::config::{
-    Capacity, Cluster, ConfigError, MAX_LATENCY, MAX_ZONE_BYTES, Member, ProtocolKind, Regions, Role, is_loopback,
-    split_address,
+    Capacity, Cluster, ConfigError, InitialRole, MAX_LATENCY, MAX_ZONE_BYTES, Member, ProtocolKind, Regions,
+    is_loopback, split_address,
 };
 use crate::setup::credential::{Credential, MAX_CERTIFICATE_BYTES};
 pub use crate::setup::secret::{KeyFileError, SecretKey, verify};
@@ -126,12 +126,12 @@ impl Default for ClusterPlan {
 
 impl ClusterPlan {
     /// The zone and role of each node, in ID order. A gateway's zone is its region.
-    fn placements(&self) -> Vec<(Option<String>, Role)> {
+    fn placements(&self) -> Vec<(Option<String>, InitialRole)> {
         let regions = &self.regions.0;
-        let mut placements: Vec<_> = regions.iter().map(|region| (Some(region.clone()), Role::Voter)).collect();
+        let mut placements: Vec<_> = regions.iter().map(|region| (Some(region.clone()), InitialRole::Voter)).collect();
 
-        let voters = std::iter::repeat_n(Role::Voter, self.nodes.into());
-        let observers = std::iter::repeat_n(Role::Observer, self.observers.into());
+        let voters = std::iter::repeat_n(InitialRole::Voter, self.nodes.into());
+        let observers = std::iter::repeat_n(InitialRole::Observer, self.observers.into());
         let mut zones = self.zones.iter().cycle();
         for role in voters.chain(observers) {
             // Each region gets one node with this zone and role.
@@ -319,7 +319,7 @@ pub fn add_node(
     let host = host.unwrap_or(last.host);
     let key = SecretKey::generate()?;
     let member = new_voter(id, host, last.base_port, last.uses_tls || !is_loopback(host), key.public())?;
-    let member = Member { role: Role::Joining, zone: zone.map(str::to_owned), ..member };
+    let member = Member { role: InitialRole::Joining, zone: zone.map(str::to_owned), ..member };
     cluster.members.push(member.clone());
 
     let authority = Authority::new(cluster.id, SecretKey::read(&dir.join("ca.key"))?);
@@ -492,7 +492,7 @@ fn new_voter(id: NodeId, host: &str, base_port: u16, uses_tls: bool, key: Public
         return Err(KeysError::Input(format!("{id} would need port {peer_port}; choose a lower --port")));
     }
     let api = format!("{}://{host}:{api_port}", if uses_tls { "https" } else { "http" });
-    Ok(Member { id, peer: format!("{host}:{peer_port}"), api, key, zone: None, role: Role::Voter })
+    Ok(Member { id, peer: format!("{host}:{peer_port}"), api, key, zone: None, role: InitialRole::Voter })
 }
 
 /// Validates a host, and puts an IPv6 address into brackets.

@@ -4,7 +4,7 @@ use std::fmt;
 
 use quorumscope_core::types::NodeId;
 
-use crate::setup::config::{Cluster, ProtocolKind, Role};
+use crate::setup::config::{Cluster, InitialRole, ProtocolKind};
 use crate::setup::keys::ClusterPlan;
 
 /// The kind of a cluster: what it stores and how it orders requests.
@@ -79,7 +79,7 @@ impl fmt::Display for ClusterKind {
 impl Cluster {
     /// Whether `node` is in the initial membership.
     pub fn is_initial_member(&self, node: NodeId) -> bool {
-        self.member(node).is_some_and(|member| member.role != Role::Joining)
+        self.member(node).is_some_and(|member| member.role != InitialRole::Joining)
     }
 
     /// The kind of this cluster.

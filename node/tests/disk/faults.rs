@@ -61,7 +61,7 @@ async fn wait_until(condition: impl Fn() -> bool) {
 /// Returns why node 0 fails to start, or stops afterwards.
 async fn restart_until_stopped(cluster: &mut Cluster) -> String {
     match cluster.restart(0).await {
-        Ok(()) => with_timeout(cluster.node(0).stopped()).await,
+        Ok(()) => with_timeout(cluster.node(0).stopped()).await.to_string(),
         Err(error) => error.to_string(),
     }
 }

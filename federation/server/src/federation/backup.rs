@@ -15,7 +15,7 @@ use quorumscope_node::net::peers::Peers;
 use quorumscope_node::runtime::NodeError;
 use quorumscope_node::runtime::{GroupId, StateCopy};
 use quorumscope_node::setup::backup::groups::{GroupsBackup, Level, LevelBackup};
-use quorumscope_node::setup::config::{NodeConfig, Role};
+use quorumscope_node::setup::config::{InitialRole, NodeConfig};
 
 /// The groups in the order in which a backup must copy them.
 pub(crate) const COPY_ORDER: [GroupId; 3] = [DATA, CLUSTER, PROGRAMS];
@@ -56,7 +56,7 @@ pub(crate) fn build_backup(config: &NodeConfig, peers: &Peers, copies: Vec<State
 /// Formats a node's data directory from a backup. Non-voters, and levels missing from the backup, start empty.
 pub(crate) fn restore(config: &NodeConfig, parts: &[LevelBackup]) -> Result<(), NodeError> {
     let local_level = backup_level(config);
-    let voters = config.cluster.with_role(Role::Voter);
+    let voters = config.cluster.with_role(InitialRole::Voter);
     // A federation without regions can also restore the backup of a single region.
     let part = parts.iter().find(|part| part.level == local_level || local_level == Level::Whole);
     let snapshots = match part {
@@ -80,7 +80,7 @@ fn initial_snapshots(config: &NodeConfig, part: &LevelBackup) -> Result<[Snapsho
     let old_cluster = group_backup::restore_machine(cluster.clone(), saved_cluster)?;
     restore_agents(old_cluster.state(), &mut cluster, &mut data).map_err(|_| group_backup::corrupt_backup_error())?;
 
-    let voters = || config.cluster.with_role(Role::Voter);
+    let voters = || config.cluster.with_role(InitialRole::Voter);
     // The new state has no deadlines, because `restore_agents` keeps neither placements nor nodes.
     let rewind = group_backup::log_time_rewind(config, &part.groups);
     Ok([

@@ -3,12 +3,12 @@
 use quorumscope_federation::join::{Applicant, Genesis, Permissions};
 use quorumscope_federation::types::{NodeKind, NodeProfile, Resources, Zone};
 
-use quorumscope_node::setup::config::{Capacity, Cluster, Member, Role};
+use quorumscope_node::setup::config::{Capacity, Cluster, InitialRole, Member};
 
 /// Returns `None` unless the cluster is a federation. All members except joining ones are founders.
 pub(super) fn from_config(cluster: &Cluster) -> Option<Genesis> {
     let capacity = cluster.agents?;
-    let founders = cluster.members.iter().filter(|member| member.role != Role::Joining);
+    let founders = cluster.members.iter().filter(|member| member.role != InitialRole::Joining);
     let mut founders: Vec<_> = founders.map(|member| applicant(member, capacity, Permissions::ALL)).collect();
     founders.sort_by_key(|founder| founder.node);
     Some(Genesis { nonce: cluster.id, founders, topology: None })
@@ -24,7 +24,7 @@ pub(crate) fn applicant(
     Capacity { cpu_milli, memory_mib }: Capacity,
     permissions: Permissions,
 ) -> Applicant {
-    let kind = if member.role == Role::Voter { NodeKind::Voter } else { NodeKind::Observer };
+    let kind = if member.role == InitialRole::Voter { NodeKind::Voter } else { NodeKind::Observer };
     let zone = zone_id(member.zone.as_deref().unwrap_or_default());
     let capacity = Resources { cpu_milli, memory_mib };
     Applicant { node: member.id, key: member.key, profile: NodeProfile { zone, kind, capacity }, permissions }

@@ -47,7 +47,7 @@ pub(crate) use quorumscope_federation::process::{CallResult, MAX_STORED_BYTES};
 use quorumscope_node::net::peers::Peers;
 use quorumscope_node::runtime::groups::{self, GroupSpec};
 use quorumscope_node::runtime::{GroupId, Machine, NodeError, Options, Tracing, settings};
-use quorumscope_node::setup::config::{NodeConfig, Role};
+use quorumscope_node::setup::config::{InitialRole, NodeConfig};
 use quorumscope_node::storage::disk::DiskSettings;
 use quorumscope_server::daemon::listen;
 use replica::{DecisionLog, Replica};
@@ -63,7 +63,7 @@ pub(crate) const GROUPS: [(GroupId, &str); 3] = [(CLUSTER, "cluster"), (DATA, "d
 /// Formats the data directory of a node that has never run.
 pub(crate) fn init(config: &NodeConfig) -> Result<(), NodeError> {
     let genesis = genesis(config)?.id();
-    let voters = config.cluster.with_role(Role::Voter);
+    let voters = config.cluster.with_role(InitialRole::Voter);
     let stores = GROUPS.map(|(_, name)| NewStore {
         settings: store_settings(config, name, genesis),
         voters: voters.clone(),
@@ -76,7 +76,7 @@ pub(crate) fn init(config: &NodeConfig) -> Result<(), NodeError> {
 pub(crate) async fn start(config: &NodeConfig, tracing: Option<Tracing>) -> Result<RunningGroups<Handle>, NodeError> {
     let id = config.node.id;
     let genesis = genesis(config)?;
-    let voters = config.cluster.with_role(Role::Voter);
+    let voters = config.cluster.with_role(InitialRole::Voter);
     let rules = Rules::default();
     let raft = settings::raft(&config.replica())?;
 

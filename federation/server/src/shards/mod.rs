@@ -27,7 +27,7 @@ pub(crate) use members::ChangeProgress;
 use quorumscope_node::net::peers::Peers;
 use quorumscope_node::runtime::groups::{self, GroupSpec};
 use quorumscope_node::runtime::{self, Machine, NodeError, Options, Tracing, settings};
-use quorumscope_node::setup::config::{self, NodeConfig, Role};
+use quorumscope_node::setup::config::{self, InitialRole, NodeConfig};
 use quorumscope_node::storage::disk::DiskSettings;
 use quorumscope_server::daemon::listen;
 
@@ -96,7 +96,7 @@ fn wire_id(id: GroupId) -> runtime::GroupId {
 
 /// A group's initial voters. Later changes are in its log.
 fn initial_voters(config: &NodeConfig, id: GroupId) -> Vec<NodeId> {
-    if let GroupId::Local(node) = id { vec![node] } else { config.cluster.with_role(Role::Voter) }
+    if let GroupId::Local(node) = id { vec![node] } else { config.cluster.with_role(InitialRole::Voter) }
 }
 
 /// Divides the snapshot thresholds among the shards, so that all logs together use as much memory as a single log.

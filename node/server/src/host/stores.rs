@@ -5,8 +5,8 @@ use std::path::Path;
 
 use quorumscope_core::types::NodeId;
 use quorumscope_node::os::entropy::{random_secret, random_seed};
+use quorumscope_node::runtime::NodeError;
 use quorumscope_node::runtime::hosted::HostedStore;
-use quorumscope_node::runtime::{NodeError, StartError};
 use quorumscope_node::setup::config::ProtocolKind;
 use quorumscope_node::storage::disk::{DiskSettings, Identity};
 
@@ -52,7 +52,7 @@ pub(super) fn prepare(settings: &HostSettings, nodes: &[NodeId]) -> Result<Store
 /// Adds the remedy if a node has lost its store. A host can neither repair nor replace such a node.
 pub(super) fn add_remedy(error: NodeError) -> NodeError {
     match error {
-        NodeError::Store(cause) | NodeError::Start(StartError::Store(cause)) if cause.is_loss() => {
+        NodeError::Store(cause) if cause.is_loss() => {
             let remedy = "to start a new cluster, choose an empty directory".into();
             NodeError::DataLoss { cause: Box::new(cause), remedy }
         }

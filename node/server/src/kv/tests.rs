@@ -231,7 +231,7 @@ async fn store_failure_fails_pending_requests_immediately() {
     assert_eq!((first, second), (Err(failure.clone()), Err(failure.clone())));
     assert_eq!(node.propose(set_proposal(4, "3"), TIMEOUT).await, Err(failure.clone()), "later requests fail too");
     assert!(!failure.is_rejection());
-    assert!(node.failure().await.starts_with("the store failed"));
+    assert!(node.failure_message().await.starts_with("the store failed"));
     assert!(failure.to_string().contains("(the write starts at index 9"), "{failure}");
 }
 

@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 use tokio_rustls::rustls::pki_types::CertificateDer;
 
 use crate::os::entropy::EntropyError;
-use crate::setup::config::{self, ReplicaConfig, Role};
+use crate::setup::config::{self, InitialRole, ReplicaConfig};
 use crate::setup::secret::{self, SecretKey};
 use crate::setup::tls;
 
@@ -91,7 +91,7 @@ impl Hello {
         let mut digest = Hasher256::new();
         digest.update(config.service_name().as_bytes()).update(&[0]);
         // All regions and their gateways must agree on the layout.
-        let voters = config.all_members().filter(|member| member.role == Role::Voter);
+        let voters = config.all_members().filter(|member| member.role == InitialRole::Voter);
         let voters: BTreeSet<_> = voters.map(|member| member.id).collect();
         for voter in voters {
             digest.number(voter.0.into());

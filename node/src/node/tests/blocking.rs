@@ -324,7 +324,7 @@ async fn failed_save_of_frozen_copy_keeps_log() {
     let mut cluster = TestCluster::start(ProtocolKind::Raft, 1, FailingCopy::default).await.unwrap();
     cluster.node(0).propose(()).await.unwrap();
     cluster.node(0).connection.replica.take_snapshot().await;
-    assert!(cluster.node(0).stopped().await.contains("a bug in the copy"));
+    assert!(cluster.node(0).stopped().await.to_string().contains("a bug in the copy"));
     cluster.restart(0).await.unwrap();
     assert_eq!(cluster.node(0).read(|state| state.count).await, Ok(1));
 }

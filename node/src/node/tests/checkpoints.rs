@@ -65,7 +65,7 @@ async fn differing_snapshots_are_reported_and_corrected() {
         cluster.kill(node).await;
         cluster.restart(node).await.unwrap();
     }
-    let reason = cluster.node(3).stopped().await;
+    let reason = cluster.node(3).stopped().await.to_string();
     assert!(reason.starts_with("this node has diverged"), "{reason}");
     cluster.kill(3).await;
     cluster.restart(3).await.unwrap();

@@ -23,7 +23,9 @@ impl_queue_machine!(Queue<1000>, |state, size: u64| -> () { state.0 += u64::from
 impl_queue_machine!(Queue<10>, |state, size: u64| -> () { state.0 += u64::from(size < 10) });
 
 #[track_caller]
-fn assert_diverged(reason: &str) {
+fn assert_diverged(reason: &crate::StopReason) {
+    assert!(matches!(reason, crate::StopReason::Diverged { .. }), "{reason}");
+    let reason = reason.to_string();
     assert!(reason.starts_with("this node has diverged") && reason.contains("at index"), "{reason}");
 }
 
@@ -69,7 +71,7 @@ async fn divergence_names_the_undecodable_command() {
     let divergent = cluster.restart_as(2, Flags::default).await.unwrap();
     assert_eq!(divergent.read(|flags| flags.0).await, Ok(0));
     cluster.node(0).propose(50).await.unwrap();
-    let reason = divergent.stopped().await;
+    let reason = divergent.stopped().await.to_string();
     assert!(reason.contains("could not decode the command in entry"), "{reason}");
 }
 

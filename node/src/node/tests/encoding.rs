@@ -153,7 +153,7 @@ async fn unordered_output_stops_byzantine_node_until_replaced() {
 
     let mut cluster = TestCluster::start(ProtocolKind::Pbft, 1, Lister::<false>::default).await.unwrap();
     cluster.node(0).propose(1).await.unwrap_err();
-    let reason = cluster.node(0).stopped().await;
+    let reason = cluster.node(0).stopped().await.to_string();
     assert!(reason.contains("`.workers`") && reason.contains("`BTreeSet`"), "{reason}");
     let corrected = cluster.restart_as(0, Lister::<true>::default).await.unwrap();
     assert_eq!(corrected.propose(2).await.unwrap().output, sample_job(2));

@@ -51,7 +51,8 @@ async fn panic_stops_node_and_loses_nothing(protocol: ProtocolKind) {
     let Err(RequestError::OutcomeUnknown(UnknownOutcome::Stopped(reason))) = node.propose(UNLUCKY_STEP).await else {
         panic!("the node must stop");
     };
-    assert!(reason.contains("panicked while applying entry") && reason.contains("an unlucky step"), "{reason}");
+    let crate::StopReason::StateMachine(message) = &reason else { panic!("{reason}") };
+    assert!(message.contains("panicked while applying entry") && message.contains("an unlucky step"), "{message}");
     // The subscription ends too.
     while updates.next().await.is_some() {}
     assert_eq!(node.read_stale(|counter| counter.count).await, Err(Rejection::Stopped(reason.clone())));
@@ -106,7 +107,7 @@ async fn old_version_stops_at_new_command_and_continues_after_upgrade() {
     cluster.kill(2).await;
     cluster.node(0).propose(CommandV2::Double).await.unwrap();
     let old_node = Node::start(cluster.config(2).clone(), Register::<1>::default).await.unwrap();
-    let reason = old_node.stopped().await;
+    let reason = old_node.stopped().await.to_string();
     assert!(reason.starts_with("this version of Register cannot decode the command in entry"), "{reason}");
     old_node.shutdown().await;
     cluster.restart(2).await.unwrap();
@@ -177,7 +178,7 @@ async fn panic_in_hook_is_reported() {
     let mut cluster = TestCluster::start(ProtocolKind::Raft, 1, Bank::default).await.unwrap();
     cluster.kill(0).await;
     let node = Node::start_with_hooks(cluster.config(0).clone(), Bank::default, PanickingHooks).await.unwrap();
-    assert!(node.stopped().await.contains("panicked"));
+    assert!(node.stopped().await.to_string().contains("panicked"));
 }
 
 #[tokio::test]

@@ -127,7 +127,7 @@ async fn failed_start_has_dropped_the_state() {
     config.node.listen_peer = config.cluster.members[0].peer.parse().unwrap();
     let is_closed = Arc::new(AtomicBool::new(false));
     let error = Node::start(config.clone(), || SlowToClose(Arc::clone(&is_closed))).await.unwrap_err();
-    assert!(error.to_string().contains("cannot listen for peers"), "{error}");
+    assert!(matches!(error, NodeError::Listen(address, _) if address == config.node.listen_peer), "{error}");
     assert!(is_closed.load(Relaxed));
     MachineLock::try_acquire(&config.node.data).unwrap();
 }

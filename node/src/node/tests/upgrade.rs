@@ -177,7 +177,7 @@ async fn addition_without_new_version_stops_old_voter_until_upgraded() {
 
     let second_upgraded = cluster.restart_as(1, Unversioned::default).await.unwrap();
     second_upgraded.propose(Command::Cancel("a".into())).await.unwrap();
-    let reason = cluster.node(0).stopped().await;
+    let reason = cluster.node(0).stopped().await.to_string();
     assert!(reason.contains("unknown variant `Cancel`"), "{reason}");
     let last_upgraded = cluster.restart_as(0, Unversioned::default).await.unwrap();
     assert_eq!(last_upgraded.read(|state| state.0.jobs.concat()).await.unwrap(), "b");

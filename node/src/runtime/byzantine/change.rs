@@ -22,7 +22,7 @@ use crate::runtime::admin::AdminError;
 use crate::runtime::handle::{Control, Handle};
 use crate::runtime::protocols::NativeProtocol;
 use crate::runtime::replica::Replica;
-use crate::setup::config::{ReplicaConfig, Role};
+use crate::setup::config::{InitialRole, ReplicaConfig};
 use crate::setup::keys::SecretKey;
 
 /// Polling interval while waiting for a membership change.
@@ -102,7 +102,7 @@ impl Handle {
             return Err(AdminError::NotYet("this replica has not reached that epoch; try again".into()));
         }
 
-        let initial_members = Membership::from_voters(config.cluster.with_role(Role::Voter));
+        let initial_members = Membership::from_voters(config.cluster.with_role(InitialRole::Voter));
         let mut history = membership_history(&initial_members, &current_epoch);
         history.truncate(epoch as usize + 1);
         let next_members =

@@ -20,7 +20,7 @@ use quorumscope_core::crypto::Identity;
 use quorumscope_core::types::{ClientId, MonoTime, NodeId, TimeDelta};
 
 use crate::runtime::signatures::MemberKeys;
-use crate::setup::config::{ReplicaConfig, Role};
+use crate::setup::config::{InitialRole, ReplicaConfig};
 use crate::setup::tls::Issuer;
 
 type Certificates = Vec<(NodeId, Bytes)>;
@@ -58,7 +58,7 @@ impl Keyring {
         if !is_registered {
             tracing::warn!("the authority has no Ed25519 key of its own, so this replica rejects membership changes");
         }
-        let initial_members = config.cluster.members.iter().filter(|member| member.role != Role::Joining);
+        let initial_members = config.cluster.members.iter().filter(|member| member.role != InitialRole::Joining);
         let mut keyring = Self {
             members,
             issuer,

@@ -22,7 +22,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{BackupError, Layout, seal};
 use crate::setup::config::library::Cluster;
-use crate::setup::config::{self, ConfigError, ProtocolKind, Role};
+use crate::setup::config::{self, ConfigError, InitialRole, ProtocolKind};
 
 /// The statement kind for backups within a protocol's signature domain. Not used by any protocol.
 const BACKUP_STATEMENT_KIND: u8 = 64;
@@ -91,7 +91,7 @@ impl Signatures {
             return Err(BackupError::Foreign { found: self.cluster, trusted: cluster.id });
         }
 
-        let mut voters = cluster.with_role(Role::Voter);
+        let mut voters = cluster.with_role(InitialRole::Voter);
         let mut checks = Vec::new();
         // A restored cluster starts in epoch 1 with its initial voters. That epoch has no signed proof.
         let unsigned_proofs = if cluster.backup.is_some() { 1 } else { 0 };

@@ -10,7 +10,7 @@ use quorumscope_core::wire::{MAX_MEMBERS, MAX_NAME_BYTES};
 
 use super::library::{Cluster, Config, Member};
 use super::values::MAX_DURATION;
-use super::{ConfigError, Consensus, NodeConfig, ProtocolKind, Role, ignored, split_address};
+use super::{ConfigError, Consensus, InitialRole, NodeConfig, ProtocolKind, ignored, split_address};
 use crate::setup::tls;
 use crate::storage::disk::OLDEST_FORMAT;
 
@@ -62,7 +62,7 @@ pub(super) fn check_server(config: &NodeConfig) -> Result<(), ConfigError> {
     )?;
     let cluster = &config.cluster;
     let has_no_observers_or_agents =
-        cluster.agents.is_none() && cluster.members.iter().all(|member| member.role != Role::Observer);
+        cluster.agents.is_none() && cluster.members.iter().all(|member| member.role != InitialRole::Observer);
     check_shards(cluster.shards, cluster.protocol, has_no_observers_or_agents)
         .map_err(|reason| ConfigError::new("cluster.shards", reason))?;
     check_regions(config)?;
@@ -131,7 +131,7 @@ pub(super) fn check_earlier_joiners(config: &Config) -> Result<(), ConfigError> 
     if cluster.is_initial_member(node_id) {
         return Ok(());
     }
-    let initial_members = cluster.members.iter().filter(|member| member.role != Role::Joining);
+    let initial_members = cluster.members.iter().filter(|member| member.role != InitialRole::Joining);
     let last_initial_id = initial_members.map(|member| member.id).max().unwrap_or_default();
     require(
         node_id > last_initial_id,
@@ -183,7 +183,7 @@ fn check_members(cluster: &Cluster) -> Result<(), ConfigError> {
             let problem = format!("{id} has the key of {earlier_id}; give each member its own key");
             require(member.key.is_none() || member.key != earlier.key, &key_of("key"), problem)?;
             // A replacement may take over the address of a lost node, which stays in the list.
-            let may_replace = member.role == Role::Joining || earlier.role == Role::Joining;
+            let may_replace = member.role == InitialRole::Joining || earlier.role == InitialRole::Joining;
             let problem = format!("{id} has the address of {earlier_id}; give each member its own address");
             require(may_replace || !peer.eq_ignore_ascii_case(&earlier.peer), &key_of("peer"), problem)?;
         }
@@ -195,7 +195,7 @@ fn check_members(cluster: &Cluster) -> Result<(), ConfigError> {
             format!("the zone's name is too long; use at most {MAX_ZONE_BYTES} bytes"),
         )?;
     }
-    let has_voters = !cluster.with_role(Role::Voter).is_empty();
+    let has_voters = !cluster.with_role(InitialRole::Voter).is_empty();
     require(has_voters, "cluster.member", "the cluster has no voters; list its initial voters with the role voter")
 }
 
@@ -209,7 +209,7 @@ fn check_member_keys(cluster: &Cluster) -> Result<(), ConfigError> {
                 format!("the certificate is for another node or authority; use the one that was issued to {id}");
             require(tls::certified_key(certificate, id, cluster.id).is_some(), &location, problem)?;
         }
-        if protocol.is_byzantine() && member.role == Role::Voter {
+        if protocol.is_byzantine() && member.role == InitialRole::Voter {
             let problem = format!("{protocol} needs the key of the initial voter {id}; use `Member::with_certificate`");
             require(member.key.is_some(), &location, problem)?;
         }
@@ -230,7 +230,7 @@ fn check_signers(config: &NodeConfig) -> Result<(), ConfigError> {
 
 fn check_regions(NodeConfig { cluster, .. }: &NodeConfig) -> Result<(), ConfigError> {
     cluster.regions.check(cluster.agents.is_some()).map_err(|problem| ConfigError::new("cluster.regions", problem))?;
-    let is_voter = |gateway| cluster.member(gateway).is_some_and(|member| member.role == Role::Voter);
+    let is_voter = |gateway| cluster.member(gateway).is_some_and(|member| member.role == InitialRole::Voter);
     let are_regions_complete =
         cluster.regions.gateways().all(|gateway| is_voter(gateway) && !cluster.region_voters(gateway).is_empty());
     require(

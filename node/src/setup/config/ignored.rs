@@ -3,7 +3,7 @@
 //! An operator who sets a key expects it to take effect, so it is an error instead of being silently ignored.
 
 use super::library::Config;
-use super::{ConfigError, NodeConfig, ProtocolKind, Role};
+use super::{ConfigError, InitialRole, NodeConfig, ProtocolKind};
 
 impl NodeConfig {
     /// Whether the node runs a single Raft group. Only such nodes accept browser tabs.
@@ -21,7 +21,7 @@ pub(super) fn check_for_protocol(config: &Config) -> Result<(), ConfigError> {
     let Config { cluster, consensus, .. } = config;
     let protocol = cluster.protocol;
     if protocol.is_byzantine()
-        && let Some(index) = cluster.members.iter().position(|member| member.role == Role::Observer)
+        && let Some(index) = cluster.members.iter().position(|member| member.role == InitialRole::Observer)
     {
         let problem =
             format!("the role observer has no effect: {protocol} sends nothing to observers; run voters only");

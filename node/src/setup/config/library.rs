@@ -12,7 +12,7 @@ use serde::Deserialize;
 use tokio_rustls::rustls::pki_types::CertificateDer;
 
 use super::read::{self, Source};
-use super::{ConfigError, Consensus, NodeConfig, ProtocolKind, Role, check, ignored, values};
+use super::{ConfigError, Consensus, InitialRole, NodeConfig, ProtocolKind, check, ignored, values};
 use crate::setup::tls::{self, Credentials};
 
 /// The configuration of one [`Node`](crate::Node).
@@ -94,7 +94,7 @@ pub struct Member {
     pub zone: Option<String>,
     /// The member's role in the initial membership.
     #[serde(default)]
-    pub role: Role,
+    pub role: InitialRole,
     /// The certificate that `key` was taken from, if any.
     #[serde(skip)]
     pub(super) certificate: Option<CertificateDer<'static>>,
@@ -293,7 +293,7 @@ impl Cluster {
 
     /// Returns the IDs of the members with this role, in ascending order.
     #[must_use]
-    pub fn with_role(&self, role: Role) -> Vec<NodeId> {
+    pub fn with_role(&self, role: InitialRole) -> Vec<NodeId> {
         let members = self.members.iter().filter(|member| member.role == role);
         let mut ids: Vec<_> = members.map(|member| member.id).collect();
         ids.sort_unstable();
@@ -303,7 +303,7 @@ impl Cluster {
     /// Whether `node` is in the initial membership.
     #[must_use]
     pub fn is_initial_member(&self, node: NodeId) -> bool {
-        self.member(node).is_some_and(|member| member.role != Role::Joining)
+        self.member(node).is_some_and(|member| member.role != InitialRole::Joining)
     }
 
     /// How far a restore moves log time back from `backup_log_time`, to start at the time of the restore.
@@ -323,19 +323,19 @@ impl Member {
     /// An initial voter that peers reach at `address`, a `host:port`.
     #[must_use]
     pub fn voter(id: NodeId, address: impl Into<String>) -> Self {
-        Self { id, peer: address.into(), key: None, zone: None, role: Role::Voter, certificate: None }
+        Self { id, peer: address.into(), key: None, zone: None, role: InitialRole::Voter, certificate: None }
     }
 
     /// An initial observer, which receives the log and never votes. Only Raft and Paxos have observers.
     #[must_use]
     pub fn observer(id: NodeId, address: impl Into<String>) -> Self {
-        Self { role: Role::Observer, ..Self::voter(id, address) }
+        Self { role: InitialRole::Observer, ..Self::voter(id, address) }
     }
 
     /// A node that is added to a running cluster, as a voter or as an observer. Keep listing it this way afterwards.
     #[must_use]
     pub fn joining(id: NodeId, address: impl Into<String>) -> Self {
-        Self { role: Role::Joining, ..Self::voter(id, address) }
+        Self { role: InitialRole::Joining, ..Self::voter(id, address) }
     }
 
     /// Sets `key` from the member's [certificate](Credentials::certificate_pem).

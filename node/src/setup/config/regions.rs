@@ -7,7 +7,7 @@
 use quorumscope_core::types::NodeId;
 use serde::Deserialize;
 
-use super::{Cluster, MAX_ZONE_BYTES, Member, Role};
+use super::{Cluster, InitialRole, MAX_ZONE_BYTES, Member};
 
 /// The allowed number of regions. The global groups need three to survive the loss of one, and each write of a global
 /// agent goes to all of them.
@@ -99,6 +99,6 @@ impl Cluster {
     /// The initial voters of this gateway's region.
     pub fn region_voters(&self, gateway: NodeId) -> Vec<NodeId> {
         let first_member = NodeId(gateway.0 + self.regions.0.len() as u32);
-        self.view_from(first_member).with_role(Role::Voter)
+        self.view_from(first_member).with_role(InitialRole::Voter)
     }
 }

@@ -8,7 +8,7 @@ use quorumscope_core::crypto::{Hash256, Hasher256};
 use quorumscope_core::types::NodeId;
 
 use super::library::{self, Config};
-use super::{Cluster, ConfigError, Member, NodeConfig, Regions, Relay, Role};
+use super::{Cluster, ConfigError, InitialRole, Member, NodeConfig, Regions, Relay};
 use crate::setup::advice;
 use crate::setup::secret::SecretKey;
 
@@ -43,7 +43,7 @@ impl ReplicaConfig {
         // The layout covers the initial observers. Peers thus reject a later node that lists itself as one, because no
         // leader would replicate to it.
         let mut layout = Hasher256::new();
-        for observer in config.cluster.with_role(Role::Observer) {
+        for observer in config.cluster.with_role(InitialRole::Observer) {
             layout.number(observer.0.into());
         }
         // The service name covers the backup. A restored store thus rejects a configuration without it, under which
@@ -181,7 +181,8 @@ impl Cluster {
         if let Some(capacity) = self.agents {
             // With different founders, the replicas of a federation would place agents differently.
             digest.update(b"founders").number(capacity.cpu_milli.into()).number(capacity.memory_mib.into());
-            let mut founders: Vec<_> = self.all_members().filter(|member| member.role != Role::Joining).collect();
+            let mut founders: Vec<_> =
+                self.all_members().filter(|member| member.role != InitialRole::Joining).collect();
             founders.sort_by_key(|founder| founder.id);
             for founder in founders {
                 let zone = founder.zone.as_deref().unwrap_or_default();

@@ -18,7 +18,7 @@ fn load_resolves_paths_and_debug_hides_secret() {
     let (dir, path) = generate_node_file();
     let config = load_with_overrides(&path, &[]).unwrap();
     assert_eq!(config.node.data, dir.path().join("n1/data"));
-    assert_eq!(config.cluster.with_role(Role::Voter), [1, 2, 3].map(NodeId));
+    assert_eq!(config.cluster.with_role(InitialRole::Voter), [1, 2, 3].map(NodeId));
 
     let hex: String = config.secret().iter().take(4).map(|byte| format!("{byte:02x}")).collect();
     let debug_output = format!("{config:?}");

@@ -28,7 +28,7 @@ fn regional_node_dials_own_region_and_gateways() {
     // A new node needs a region, and takes that region's next ID.
     assert!(matches!(add_node(dir.path(), Some("b.example"), None, None), Err(KeysError::Input(_))));
     let added = load(&add_node(dir.path(), Some("b.example"), None, Some("us")).unwrap());
-    assert_eq!((added.node.id, added.cluster.with_role(Role::Voter)), (NodeId(11), vec![NodeId(5), NodeId(8)]));
+    assert_eq!((added.node.id, added.cluster.with_role(InitialRole::Voter)), (NodeId(11), vec![NodeId(5), NodeId(8)]));
 
     let endpoints = |file| ClientConfig::load(dir.path().join(file)).unwrap().endpoints.join(" ");
     assert_eq!(endpoints("client.toml"), "https://eu.example:7101 https://us.example:7102 https://ap.example:7103");
@@ -53,7 +53,7 @@ fn generate_assigns_host_ports_zone_and_role() {
 
     let member = config.cluster.member(NodeId(3)).unwrap();
     assert_eq!((member.peer.as_str(), member.api.as_str()), ("[fd00::3]:7203", "https://[fd00::3]:7103"));
-    assert_eq!((member.zone.as_deref(), member.role), (Some("x"), Role::Observer));
+    assert_eq!((member.zone.as_deref(), member.role), (Some("x"), InitialRole::Observer));
     assert_eq!((config.node.listen_api.to_string().as_str(), config.node.emulated_latency), ("[::]:7103", latency));
     assert!(config.federation.tls.api && config.consensus.profile.name() == "wan");
     assert!(matches!(add_node(dir.path(), None, None, None), Err(KeysError::Input(_))), "no host is shared");
@@ -104,7 +104,7 @@ fn add_never_reuses_node_id() {
     std::fs::remove_dir_all(add_node(dir.path(), None, None, None).unwrap().parent().unwrap()).unwrap();
     let config = load(&add_node(dir.path(), None, Some("z"), None).unwrap());
     assert_eq!((config.node.id, config.node.listen_peer.port()), (NodeId(5), 7205));
-    assert_eq!(config.cluster.with_role(Role::Joining), [4, 5].map(NodeId));
+    assert_eq!(config.cluster.with_role(InitialRole::Joining), [4, 5].map(NodeId));
     assert!(config.replica().credentials.peer_tls(config.cluster.id).is_ok());
     assert_eq!(ClientConfig::load(dir.path().join("client.toml")).unwrap().endpoints[4], "http://127.0.0.1:7105");
     assert_eq!(node_files(dir.path()).unwrap().len(), 4);

@@ -15,6 +15,7 @@ use quorumscope_core::types::{Incarnation, NodeId, Term, TimeDelta};
 
 /// The state of a Raft node with a corrupt store, recovered from the frames after the hole.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct Damage {
     /// A description of which file is corrupt, and where.
     pub detail: String,
@@ -36,6 +37,7 @@ pub struct Damage {
 
 /// The reason that an image cannot repair a store. Another peer, or the same peer later, may have a usable one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
 pub enum RepairRejection {
     /// The peer's log is behind, so it may lack an entry that this node acknowledged.
     #[error("the peer's log ends at index {} of term {}, behind this node's", .0.index.0, .0.term.0)]

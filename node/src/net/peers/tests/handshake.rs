@@ -4,7 +4,7 @@ use futures_util::FutureExt as _;
 use tokio::io::AsyncWriteExt as _;
 
 use super::*;
-use crate::setup::config::{ProtocolKind, Role};
+use crate::setup::config::{InitialRole, ProtocolKind};
 use crate::setup::keys::{Authority, SecretKey};
 
 /// Issues a certificate for the key in `config` under another node or cluster ID, using the fixture's CA key.
@@ -119,7 +119,7 @@ async fn handshake_rejects_different_protocol_or_initial_voters() {
     let mut other_protocol = fixture.config(N2);
     let mut other_voters = fixture.config(N2);
     other_protocol.cluster.protocol = ProtocolKind::Paxos;
-    other_voters.cluster.members[2].role = Role::Observer;
+    other_voters.cluster.members[2].role = InitialRole::Observer;
     for config in [other_protocol, other_voters] {
         assert_eq!(fixture.verdict_on(&config, &new_hello(&config, 1)).await, Some(HelloRejection::OtherConfiguration));
     }
