@@ -40,6 +40,13 @@
 //!
 //! With a [`Relay`], a browser shows the running cluster. `quorumscope-lab` runs the same state machine in a deterministic
 //! simulator, under crashes and partitions.
+//!
+//! # Features
+//!
+//! Both are enabled by default.
+//!
+//! - `metrics`: `Handle::register_metrics`, for Prometheus.
+//! - `wss`: relays at `wss://` URLs, which are verified against the system's root certificates.
 
 #[macro_use]
 mod doctest;
@@ -71,6 +78,7 @@ pub use node::handle::{Applied, Handle, MAX_COMMAND_BYTES};
 pub use node::status::{PeerStatus, Status};
 pub use node::subscription::{Expiry, Subscription, SubscriptionError, Update};
 pub use node::{Node, config, testing};
+#[cfg(feature = "metrics")]
 pub use prometheus_client;
 pub use quorumscope_core::machine::{
     Context, DiskResult, DiskStateMachine, EncodingError, Fingerprint, OnDisk, Position, Previous, SnapshotError,

@@ -12,8 +12,23 @@ use std::collections::BTreeSet;
 /// The package to select beside the one that is built. It is also a default member of the workspace.
 pub const PACKAGE: &str = "workspace-features";
 
-/// Fails if a dependency of [`PACKAGE`] has more features in a build of all tests.
+/// Selects the library for applications, without its optional features.
+pub const MINIMAL_LIBRARY: [&str; 3] = ["-p", "quorumscope-node", "--no-default-features"];
+
+/// The most versions of these crates that the minimal library may build. docs/explanation/decisions/dependencies.md
+/// gives the reasons for the duplicates.
+const LIBRARY_VERSION_LIMITS: [(&str, usize); 6] = [
+    ("curve25519-dalek", 2),
+    ("getrandom", 2),
+    ("prometheus-client", 0),
+    ("rand_core", 3),
+    ("rustls-native-certs", 0),
+    ("sha2", 2),
+];
+
+/// Fails if a dependency of [`PACKAGE`] has more features in a build of all tests, or if the minimal library has grown.
 pub fn check() -> Result<()> {
+    check_minimal_library()?;
     let own_features = resolved_features(&["-p", PACKAGE])?;
     let unified_features = resolved_features(&["--features=xtask/run"])?;
     let mut differences = Vec::new();
@@ -27,6 +42,16 @@ pub fn check() -> Result<()> {
         "add the missing features to xtask/features/Cargo.toml:\n{}",
         differences.join("\n")
     );
+    Ok(())
+}
+
+fn check_minimal_library() -> Result<()> {
+    let packages = resolved_features(&[&MINIMAL_LIBRARY[..], &["--edges=normal"]].concat())?;
+    for (name, limit) in LIBRARY_VERSION_LIMITS {
+        let packages = packages.iter().map(|(package, _)| package);
+        let versions: BTreeSet<_> = packages.filter(|package| package.split(' ').next() == Some(name)).collect();
+        ensure!(versions.len() <= limit, "the library builds {versions:?}, but the limit is {limit} of them");
+    }
     Ok(())
 }
 

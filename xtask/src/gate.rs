@@ -220,7 +220,9 @@ const LINT_ARGUMENTS: [&str; 4] =
 
 fn clippy() -> Result<()> {
     let mut command = paths::cargo(&["clippy", "--locked", "--all-targets"]);
-    paths::run(command.args(LINT_ARGUMENTS).args(["--", "-D", "warnings"]))
+    paths::run(command.args(LINT_ARGUMENTS).args(["--", "-D", "warnings"]))?;
+    let mut command = paths::cargo(&["clippy", "--locked", "--profile=sweep"]);
+    paths::run(command.args(features::MINIMAL_LIBRARY).args(["--", "-D", "warnings"]))
 }
 
 fn clippy_wasm() -> Result<()> {

@@ -18,6 +18,7 @@ use tokio::task::JoinHandle;
 use tokio::time::{Instant, timeout};
 use tokio_rustls::TlsConnector;
 use tokio_rustls::rustls::RootCertStore;
+use tokio_rustls::rustls::pki_types::CertificateDer;
 use tokio_tungstenite::tungstenite::Message;
 use tokio_tungstenite::tungstenite::http::Uri;
 use tokio_tungstenite::tungstenite::protocol::WebSocketConfig;
@@ -147,7 +148,7 @@ async fn connect(url: &str, greeting: Option<Bytes>) -> Result<Connection, Box<d
 
     let stream: Box<dyn Stream> = if is_encrypted {
         let mut roots = RootCertStore::empty();
-        roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
+        roots.add_parsable_certificates(system_roots());
         let tls = crate::setup::tls::client_builder().with_root_certificates(roots).with_no_client_auth();
         let connector = TlsConnector::from(Arc::new(tls));
         Box::new(connector.connect(host.to_owned().try_into()?, tcp_stream).await?)
@@ -164,6 +165,17 @@ async fn connect(url: &str, greeting: Option<Bytes>) -> Result<Connection, Box<d
         connection.send(Message::Binary(greeting)).await?;
     }
     Ok(connection)
+}
+
+#[cfg(feature = "wss")]
+fn system_roots() -> Vec<CertificateDer<'static>> {
+    rustls_native_certs::load_native_certs().certs
+}
+
+/// Without the feature, a configuration with a `wss` URL is rejected.
+#[cfg(not(feature = "wss"))]
+fn system_roots() -> Vec<CertificateDer<'static>> {
+    Vec::new()
 }
 
 /// Sends and receives frames until the connection closes.

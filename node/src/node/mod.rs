@@ -7,6 +7,7 @@ pub mod config;
 pub(crate) mod error;
 pub(crate) mod handle;
 mod hook_queue;
+#[cfg(feature = "metrics")]
 mod metrics;
 mod on_disk;
 pub(crate) mod status;

@@ -63,7 +63,7 @@ pub struct Status {
     pub version: Option<u32>,
     /// During an upgrade, the voters that do not run the new version yet.
     pub upgrade_waits_for: Vec<NodeId>,
-    /// Totals since the node started. [`Handle::register_metrics`] exports them.
+    /// Totals since the node started. `Handle::register_metrics` exports them.
     pub counters: Counters,
 }
 

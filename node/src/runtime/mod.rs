@@ -29,6 +29,7 @@ pub mod hosted;
 mod launch;
 mod machine;
 pub mod machine_thread;
+#[cfg(feature = "metrics")]
 pub mod metrics;
 mod monitor;
 pub mod observed;

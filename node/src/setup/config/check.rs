@@ -90,6 +90,8 @@ pub(super) fn check_relay(config: &Config) -> Result<(), ConfigError> {
     let Some(relay) = &config.relay else { return Ok(()) };
     let problem = "the relay's URL must begin with ws:// or wss://; use the one that `quorumscope serve` prints";
     require(is_websocket_url(&relay.url), "relay.url", problem)?;
+    let problem = "a wss:// relay needs the feature `wss` of quorumscope-node; enable it";
+    require(cfg!(feature = "wss") || !relay.url.starts_with("wss://"), "relay.url", problem)?;
     require(
         (MIN_TOKEN_BYTES..=MAX_NAME_BYTES).contains(&relay.token.len()),
         "relay.token_file",
