@@ -6,6 +6,7 @@
 use quorumscope_core::entry::{EntryKind, EntryRef};
 use quorumscope_core::machine::any::AnyCommand;
 use quorumscope_core::machine::session::Payload;
+use quorumscope_core::machine::user::Control;
 use quorumscope_core::membership::Membership;
 use quorumscope_core::replica::epoch::change;
 use quorumscope_core::replica::evidence::submission;
@@ -22,7 +23,7 @@ pub enum EntryClass {
     Session,
     /// A membership change.
     Configuration,
-    /// A new leader's first entry, or one that advances log time.
+    /// A new leader's first entry, one that advances log time, or another that no client has asked for.
     NoOp,
 }
 
@@ -120,6 +121,11 @@ fn command_display(entry: EntryRef<'_>, max_chars: usize) -> EntryDisplay {
             class: EntryClass::NoOp,
             label: "no-op".into(),
             text: "no-op: an empty command, with which a native node checks that the cluster commits".into(),
+        },
+        Some(Payload::Command { command, .. }) if Control::has_header(&command) => EntryDisplay {
+            class: EntryClass::NoOp,
+            label: "internal".into(),
+            text: "an entry of the library, with which the replicas agree on a version or compare their results".into(),
         },
         Some(Payload::Command { command, .. }) => match AnyCommand::decode(&command) {
             Some(operation) => EntryDisplay {

@@ -111,6 +111,12 @@ fn entry_labels_decode_sessions_and_commands() {
     let undecodable_payload = Bytes::from(vec![9; 5]);
     assert_eq!(display_of(EntryKind::Command, undecodable_payload).label, "5 B");
     assert_eq!(display_of(EntryKind::Command, "evidence".into()).label, "evidence");
+
+    // A node publishes only the header of the library's own commands: a label, and no version.
+    let command = Bytes::from_static(&[quorumscope_core::machine::user::COMMAND_PREFIX, 1, b'a', 0]);
+    let payload = Payload::Command { session: LogIndex(1), acknowledged: RequestNumber(0), command }.encode();
+    let control = display_of(EntryKind::Command, payload);
+    assert_eq!((control.class, control.label.as_str()), (EntryClass::NoOp, "internal"));
 }
 
 #[test]

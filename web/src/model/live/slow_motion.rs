@@ -10,6 +10,7 @@ use std::sync::Arc;
 use litemap::LiteMap;
 use quorumscope_core::entry::EntryKind;
 use quorumscope_core::machine::session::Payload;
+use quorumscope_core::machine::user::Control;
 use quorumscope_core::protocol::Outcome;
 use quorumscope_core::record::{Body, ClientOperation, NodeStatus, Record, Verdict};
 use quorumscope_core::types::{ClientId, LogIndex, NodeId, RecordId, RequestNumber, Term, Time, TimeDelta};
@@ -125,7 +126,7 @@ impl SlowMotionDetector {
             }
             Body::WriteBegan(write) => {
                 for entry in write.append.iter().filter(|entry| entry.kind == EntryKind::Command) {
-                    if manages_session(entry.payload) {
+                    if is_housekeeping(entry.payload) {
                         self.take_request((entry.client, entry.number), false);
                     }
                 }
@@ -232,8 +233,13 @@ impl SlowMotionDetector {
     }
 }
 
-fn manages_session(payload: &[u8]) -> bool {
-    matches!(Payload::decode(payload), Some(Payload::Open | Payload::OpenFor { .. } | Payload::Close))
+/// Whether a payload opens or closes a session, or is one of the library's own commands.
+fn is_housekeeping(payload: &[u8]) -> bool {
+    match Payload::decode(payload) {
+        Some(Payload::Open | Payload::OpenFor { .. } | Payload::Close) => true,
+        Some(Payload::Command { command, .. }) => Control::has_header(&command),
+        Some(Payload::RaiseFormat { .. }) | None => false,
+    }
 }
 
 fn push_bounded<T>(queue: &mut VecDeque<T>, item: T) {
