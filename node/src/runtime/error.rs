@@ -83,10 +83,12 @@ pub enum StopReason {
     StateMachine(String),
     /// The state machine cannot decode the node's snapshot, or the restored state has another digest.
     InvalidSnapshot,
-    /// The node's results differ from those of a quorum. Its data directory is intact.
+    /// The node's results differ from those of a quorum, or from its own before a restart. Its log is intact.
     Diverged {
         /// The log index at which the results were compared. The difference arose at or before it.
         index: LogIndex,
+        /// The finding and its remedy.
+        message: String,
     },
     /// A write to the data directory has failed with this error.
     Storage(String),
@@ -98,9 +100,10 @@ impl fmt::Display for StopReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Shutdown => f.write_str("it was shut down"),
-            Self::StateMachine(message) | Self::Internal(message) => f.write_str(message),
+            Self::StateMachine(message) | Self::Diverged { message, .. } | Self::Internal(message) => {
+                f.write_str(message)
+            }
             Self::InvalidSnapshot => executor::StopReason::InvalidSnapshot.fmt(f),
-            Self::Diverged { index } => executor::StopReason::Diverged { index: *index }.fmt(f),
             Self::Storage(error) => executor::StopReason::Storage(error.clone()).fmt(f),
         }
     }
@@ -109,11 +112,15 @@ impl fmt::Display for StopReason {
 impl std::error::Error for StopReason {}
 
 impl StopReason {
-    pub(super) fn from_executor(reason: &executor::StopReason) -> Self {
+    /// `diverged_at` is set if an application's state machine has failed because of its results.
+    pub(super) fn from_executor(reason: &executor::StopReason, diverged_at: Option<LogIndex>) -> Self {
         match reason {
-            executor::StopReason::StateMachine(message) => Self::StateMachine(message.clone()),
+            executor::StopReason::StateMachine(message) => match diverged_at {
+                Some(index) => Self::Diverged { index, message: message.clone() },
+                None => Self::StateMachine(message.clone()),
+            },
             executor::StopReason::InvalidSnapshot => Self::InvalidSnapshot,
-            executor::StopReason::Diverged { index } => Self::Diverged { index: *index },
+            executor::StopReason::Diverged { index } => Self::Diverged { index: *index, message: reason.to_string() },
             executor::StopReason::Storage(error) => Self::Storage(error.clone()),
             executor::StopReason::Invariant(_)
             | executor::StopReason::WriterExited

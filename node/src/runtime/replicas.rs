@@ -135,7 +135,10 @@ impl<P: NativeProtocol> Replicas<P> {
         if !self.has_failed() {
             let halted = self.replicas.iter().find(|replica| replica.executor.stop_reason() == Some(reason));
             let group = halted.and_then(|replica| replica.group);
-            self.fatal.send_replace(Some(Fatal { reason: super::StopReason::from_executor(reason), group }));
+            let verification = self.replicas.first().and_then(|replica| replica.state.verification.as_ref());
+            let diverged_at = verification.and_then(|verification| verification.borrow().diverged_at);
+            let reason = super::StopReason::from_executor(reason, diverged_at);
+            self.fatal.send_replace(Some(Fatal { reason, group }));
         }
         for replica in &mut self.replicas {
             replica.halt(reason.clone());

@@ -20,6 +20,8 @@ pub struct Verification {
     pub is_version_active: bool,
     /// Whether a quorum has confirmed the state with which the node started.
     pub has_started: bool,
+    /// The index at which the state machine has found its results to differ, which makes it fail.
+    pub diverged_at: Option<LogIndex>,
     /// The index of the last snapshot or command that needed a confirmation, or 0.
     pub requested_index: LogIndex,
     /// The shapes of this node's commands that a Byzantine quorum has been seen to decode.

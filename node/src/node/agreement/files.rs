@@ -145,6 +145,10 @@ impl Supervisor for NodeSupervisor {
     fn on_initial_state_disputed(&mut self) {
         self.forget_initial_state();
     }
+
+    fn on_diverged(&self, index: LogIndex) {
+        self.verification.send_modify(|verification| verification.diverged_at = Some(index));
+    }
 }
 
 fn open_for_writing(path: &Path) -> io::Result<File> {

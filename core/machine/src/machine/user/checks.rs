@@ -64,6 +64,9 @@ pub trait Supervisor: Send {
 
     /// The node's initial state differs from another's, so the next start must not restore it.
     fn on_initial_state_disputed(&mut self);
+
+    /// The machine is about to fail, because its results at `index` differ from a quorum's or from its earlier ones.
+    fn on_diverged(&self, _index: LogIndex) {}
 }
 
 /// A machine's connection to its node.
@@ -156,7 +159,14 @@ impl UserMachine {
         }
     }
 
+    pub(super) fn report_divergence(&self, index: LogIndex) {
+        if let Some(supervision) = &self.supervision {
+            supervision.supervisor.on_diverged(index);
+        }
+    }
+
     fn fail_diverged(&self, reference: &str, index: LogIndex) {
+        self.report_divergence(index);
         let confirmed_index = self.agreement.last_confirmed(Scope::State);
         let is_on_disk = self.state.as_ref().is_some_and(|state| state.database().is_some());
         let advice = if is_on_disk { DATABASE_ADVICE } else { DIVERGENCE_ADVICE };

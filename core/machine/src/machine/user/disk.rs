@@ -265,6 +265,7 @@ impl DiskMachine {
     fn check_replay(&mut self) -> Option<()> {
         self.sessions.machine_mut().verify_replay();
         let Some(index) = self.sessions.machine().agreement.replay_mismatch else { return Some(()) };
+        self.sessions.machine().report_divergence(index);
         self.fail(&format!(
             "this node has diverged: its results differ from its own before the restart at index {index}; run the \
              binary that it last ran, or replace the node through `change_voters`"
