@@ -38,7 +38,15 @@
 //! In production, build each node's configuration with [`Config::new`] or [`Config::generate`], call [`Node::init`]
 //! once, and then [`Node::start`] on every start.
 //!
-//! `quorumscope-lab` runs the same state machine in a deterministic simulator, under crashes and partitions.
+//! With a [`Relay`], a browser shows the running cluster. `quorumscope-lab` runs the same state machine in a deterministic
+//! simulator, under crashes and partitions.
+//!
+//! # Features
+//!
+//! Both are enabled by default.
+//!
+//! - `metrics`: `Handle::register_metrics`, for Prometheus.
+//! - `wss`: relays at `wss://` URLs, which are verified against the system's root certificates.
 
 #[macro_use]
 mod doctest;
@@ -70,6 +78,7 @@ pub use node::handle::{Applied, Handle, MAX_COMMAND_BYTES};
 pub use node::status::{PeerStatus, Status};
 pub use node::subscription::{Expiry, Subscription, SubscriptionError, Update};
 pub use node::{Node, config, testing};
+#[cfg(feature = "metrics")]
 pub use prometheus_client;
 pub use quorumscope_core::machine::{
     Batch, Context, DiskResult, DiskStateMachine, EncodingError, Fingerprint, OnDisk, Position, Previous,
@@ -81,17 +90,29 @@ pub use quorumscope_core::types::{LogIndex, NodeId, Term, TimeDelta, WallTime};
 pub use {
     quorumscope_core::driver::Stall,
     quorumscope_core::protocols::hybrid::threat::Level as ThreatLevel,
-    runtime::NodeError,
     runtime::hooks::Hooks,
     runtime::observed::{Counters, LATENCY_BOUNDS_US},
+    runtime::{NodeError, StopReason},
     setup::backup::application::Backup,
-    setup::config::library::{Config, Member},
+    setup::config::library::{Config, Member, Relay},
     setup::config::{ConfigError, ProtocolKind},
     setup::keys::library::ClusterPlan,
     setup::keys::{Authority, KeysError, SecretKey},
     setup::tls::Credentials,
     storage::store::StoreError,
 };
+
+/// The details within [`KeysError`] and [`StoreError`].
+pub mod causes {
+    #[doc(inline)]
+    pub use {
+        crate::os::entropy::EntropyError,
+        crate::setup::secret::KeyFileError,
+        crate::storage::disk::{Damage, RepairRejection},
+        quorumscope_core::snapshot::LogBase,
+        quorumscope_core::storage::LogGap,
+    };
+}
 
 // The file is a symbolic link into `docs/`, which `cargo package` replaces with a copy.
 #[cfg(any(doc, doctest))]

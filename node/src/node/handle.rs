@@ -4,14 +4,15 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::marker::PhantomData;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
 use quorumscope_core::driver::ProposeError;
-use quorumscope_core::machine::StateMachine;
 use quorumscope_core::machine::session::Sessions;
 use quorumscope_core::machine::user::{UserMachine, admit, decode_output, encode_command, is_deferred};
+use quorumscope_core::machine::{EncodingError, StateMachine};
 use quorumscope_core::protocol::ReadConsistency;
 use quorumscope_core::types::{LogIndex, NodeId, Term};
 use tokio::sync::watch;
@@ -22,6 +23,7 @@ use super::backup::BackupFailures;
 use super::error::{Rejection, RequestError, UnknownOutcome};
 use super::subscription::{Subscribers, Subscription};
 use crate::net::peers::WeakPeers;
+use crate::runtime::StopReason;
 use crate::runtime::handle::{self as replica, Command, CommandResponse};
 use crate::runtime::machine_thread::{CallError, MachineHandle};
 use crate::runtime::observed::Observation;
@@ -31,6 +33,9 @@ use crate::storage::disk::Disk;
 
 /// The maximum size of an encoded command, in bytes.
 pub const MAX_COMMAND_BYTES: usize = 1 << 20;
+
+/// The maximum length of a command's label, in bytes.
+const MAX_LABEL_BYTES: usize = 128;
 
 /// The delay before a rejected read is tried again, and the interval at which a status is polled.
 pub(super) const RETRY_DELAY: Duration = Duration::from_millis(10);
@@ -58,6 +63,8 @@ pub(super) struct Connection {
     pub(super) subscribers: Weak<Subscribers>,
     pub(super) verification: watch::Sender<Verification>,
     pub(super) backup_failures: Mutex<BackupFailures>,
+    /// Whether a peer has reported that this node is no longer a member.
+    pub(super) is_removed: AtomicBool,
 }
 
 /// The result of a command.
@@ -108,7 +115,7 @@ impl<S: StateMachine> Handle<S> {
         &self,
         command: S::Command,
     ) -> impl Future<Output = Result<Applied<S::Output>, RequestError>> + Send + use<'_, S> {
-        let encoded = encode_command::<S>(&command, "");
+        let encoded = self.encode_with_label(&command);
         let adds_data = S::adds_data(&command);
         let shapes = if encoded.is_ok() { self.connection.unconfirmed_shapes(&command) } else { BTreeSet::new() };
         async move {
@@ -142,6 +149,19 @@ impl<S: StateMachine> Handle<S> {
             let output = output.map_err(|error| RequestError::InvalidOutput { index, error })?;
             Ok(Applied { index, epoch: term.instance(), term: term.within_instance(), output })
         }
+    }
+
+    /// Only a node with a relay labels its commands. A label never makes a command too large.
+    fn encode_with_label(&self, command: &S::Command) -> Result<Bytes, EncodingError> {
+        if self.connection.config.relay.is_some()
+            && let Some(label) = S::label(command)
+        {
+            let labelled = encode_command::<S>(command, &label[..label.floor_char_boundary(MAX_LABEL_BYTES)])?;
+            if labelled.len() <= MAX_COMMAND_BYTES {
+                return Ok(labelled);
+            }
+        }
+        encode_command::<S>(command, "")
     }
 
     /// Reads the state linearizably: `read` sees every command that completed, on any node, before the call.
@@ -275,7 +295,7 @@ impl<S: StateMachine> Handle<S> {
     /// # Ok(())
     /// # }
     /// ```
-    pub async fn stopped(&self) -> String {
+    pub async fn stopped(&self) -> StopReason {
         self.connection.replica.failure().await
     }
 }

@@ -8,8 +8,10 @@ mod encoding;
 mod failed_saves;
 mod failures;
 mod in_code;
+mod lifecycle;
 mod operations;
 mod recovery;
+mod relay;
 mod stored_formats;
 mod tutorial;
 mod upgrade;
@@ -259,7 +261,7 @@ async fn subscription_continues_from_state_and_ends_at_shutdown() {
     let handle = cluster.node(1).handle();
     cluster.take(1).unwrap().shutdown().await;
     assert!(updates.next().await.is_none());
-    assert_eq!(handle.propose(deposit(1)).await, Err(Rejection::Stopped("it was shut down".into()).into()));
+    assert_eq!(handle.propose(deposit(1)).await, Err(Rejection::Stopped(crate::StopReason::Shutdown).into()));
 }
 
 /// HotStuff knows a leader in every view, so only the missing reports reveal that the node is alone.

@@ -17,6 +17,7 @@ use super::exports::OnDiskOptions;
 use super::hooks::{Hooks, NoHooks};
 use super::machine_thread::MachineThread;
 use super::protocols::NativeProtocol;
+use super::relay::Reporting;
 use super::replica::ReplicaSettings;
 use super::signatures::Keys;
 use super::tabs::TabRoom;
@@ -26,7 +27,7 @@ use crate::net::link::RelayAddress;
 use crate::net::peers::{Inbox, Peers};
 use crate::os::clock::Clock;
 use crate::os::entropy::random_seed;
-use crate::setup::config::{ProtocolKind, ReplicaConfig, Role};
+use crate::setup::config::{InitialRole, ProtocolKind, ReplicaConfig};
 use crate::storage::disk::{Disk, DiskStore, StorableState};
 use crate::storage::store::{Store, StoreError};
 
@@ -184,6 +185,9 @@ where
         let cluster = config.cluster.id;
         let clock = Clock::since_epoch(0);
         let relay = settings::relay(&config)?;
+        let reporting = relay
+            .as_ref()
+            .map(|_| Reporting { description: settings::describe(&config), is_redacted: config.is_application() });
         let seed = random_seed()?;
         let byzantine = keys.map(|keys| {
             let state = ByzantineState::new(&config, Arc::clone(&keys.members));
@@ -193,10 +197,11 @@ where
             node: NodeSettings { node, cluster, config: protocol, relay, seed, clock },
             group: None,
             leader_zones: None,
-            voters: config.cluster.with_role(Role::Voter),
+            voters: config.cluster.with_role(InitialRole::Voter),
             election_timeout: settings::max_election_timeout(&config),
             log_limit: settings::log_limit(&config),
             byzantine,
+            reporting,
         };
 
         let mut replicas = Replicas::<P>::new(node, clock, Some((peers, packets)));

@@ -30,6 +30,7 @@ pub mod hosted;
 mod launch;
 mod machine;
 pub mod machine_thread;
+#[cfg(feature = "metrics")]
 pub mod metrics;
 mod monitor;
 pub mod observed;
@@ -48,7 +49,7 @@ pub mod signatures;
 pub mod tabs;
 pub mod verification;
 
-pub use error::{NodeError, StartError};
+pub use error::{NodeError, StartError, StopReason};
 pub use event_loop::{Event, Extension, RunningNode};
 pub(crate) use launch::open_on;
 pub use launch::{NodeSettings, OpenedNode, Options, open, open_store, start_relayed};

@@ -12,12 +12,13 @@ use quorumscope_core::protocols::raft::{self, AllOn, SnapshotConfig};
 use quorumscope_core::protocols::{hotstuff, hybrid, paxos, pbft};
 use quorumscope_core::replica::pool::Limits;
 use quorumscope_core::types::TimeDelta;
-use quorumscope_core::wire::{self, Hello};
+use quorumscope_core::wire::{self, Capability, ClusterInfo, Hello, StoreKind};
 
 use super::NodeError;
 use crate::net::link::RelayAddress;
+use crate::os::clock::unix_now_us;
 use crate::runtime::signatures::{Keys, ReplicaSigner};
-use crate::setup::config::{ProtocolKind, ReplicaConfig, Role};
+use crate::setup::config::{InitialRole, ProtocolKind, ReplicaConfig};
 use crate::storage::disk::{DiskSettings, Identity};
 
 /// Default snapshot thresholds: log entries and log bytes. Either one triggers a snapshot.
@@ -63,7 +64,7 @@ fn saturating_u32(number: u64) -> u32 {
 
 /// The profile's Raft settings, with the timeouts overridden by the configuration.
 pub fn raft_timing(config: &ReplicaConfig) -> raft::Config<AllOn> {
-    let mut raft = raft::Config::of(config.consensus.profile, config.cluster.with_role(Role::Voter), AllOn);
+    let mut raft = raft::Config::of(config.consensus.profile, config.cluster.with_role(InitialRole::Voter), AllOn);
     if let Some(min_timeout) = config.consensus.election_timeout.map(time_delta) {
         raft.election_timeout = (min_timeout, TimeDelta(min_timeout.0.saturating_mul(2)));
         raft.heartbeat = TimeDelta(min_timeout.0 / 3);
@@ -223,8 +224,8 @@ pub fn hotstuff(config: &ReplicaConfig) -> Result<(hotstuff::Config<AllOn>, Keys
 
 /// The cluster's initial membership.
 pub fn initial_members(config: &ReplicaConfig) -> Membership {
-    let observers = config.cluster.with_role(Role::Observer);
-    Membership { observers, ..Membership::from_voters(config.cluster.with_role(Role::Voter)) }
+    let observers = config.cluster.with_role(InitialRole::Observer);
+    Membership { observers, ..Membership::from_voters(config.cluster.with_role(InitialRole::Voter)) }
 }
 
 /// The settings of the node's store.
@@ -241,13 +242,39 @@ pub fn disk(config: &ReplicaConfig) -> DiskSettings {
     }
 }
 
-/// The address of the relay, if one is configured. Reads the token file.
+/// The address of the relay, if one is configured. Reads a server's token file.
 pub fn relay(config: &ReplicaConfig) -> Result<Option<RelayAddress>, NodeError> {
-    let Some(url) = &config.relay.url else { return Ok(None) };
-    let Some(file) = &config.relay.token_file else { return Ok(None) };
-    let read_error = |error| NodeError::Input(format!("{}: {error}; check `relay.token_file`", file.display()));
-    let token = std::fs::read_to_string(file).map_err(read_error)?.trim().into();
+    let (url, token) = if let Some(relay) = &config.relay {
+        (relay.url.clone(), relay.token.clone())
+    } else if let Some(url) = &config.server_relay.url
+        && let Some(file) = &config.server_relay.token_file
+    {
+        let read_error = |error| NodeError::Input(format!("{}: {error}; check `relay.token_file`", file.display()));
+        (url.clone(), std::fs::read_to_string(file).map_err(read_error)?.trim().into())
+    } else {
+        return Ok(None);
+    };
     let hello =
         Hello { role: wire::Role::Node(config.node.id), room: ROOM.into(), token, cluster: Some(config.cluster.id) };
-    Ok(Some(RelayAddress { url: url.clone(), hello }))
+    Ok(Some(RelayAddress { url, hello }))
+}
+
+/// Describes the cluster for a relay that observes it. The time origin is now.
+#[must_use]
+pub fn describe(config: &ReplicaConfig) -> ClusterInfo {
+    let cluster = &config.cluster;
+    let mut nodes: Vec<_> = cluster.members.iter().map(|member| member.id).collect();
+    nodes.sort_unstable();
+    let allows_faults = config.relay.as_ref().is_some_and(|relay| relay.allow_faults);
+    ClusterInfo {
+        id: cluster.id,
+        name: config.name[..config.name.floor_char_boundary(wire::MAX_NAME_BYTES)].into(),
+        protocol: cluster.protocol.name().into(),
+        nodes,
+        voters: cluster.with_role(InitialRole::Voter),
+        clients: Vec::new(),
+        epoch_unix_us: unix_now_us(),
+        abilities: if allows_faults { vec![Capability::Links] } else { Vec::new() },
+        store: StoreKind::Disk,
+    }
 }

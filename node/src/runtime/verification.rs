@@ -24,6 +24,8 @@ pub struct Verification {
     pub rehearsal_error: Option<String>,
     /// If the operator has requested an activation, the index of the last cancellation before that.
     pub activation_requested_after: Option<LogIndex>,
+    /// The index at which the state machine has found its results to differ, which makes it fail.
+    pub diverged_at: Option<LogIndex>,
     /// The index of the last snapshot or command that needed a confirmation, or 0.
     pub requested_index: LogIndex,
     /// The shapes of this node's commands that a Byzantine quorum has been seen to decode.

@@ -6,10 +6,11 @@ use std::time::Duration;
 
 use quorumscope_core::protocols::raft::{self, AllOn};
 use quorumscope_core::types::NodeId;
+use quorumscope_core::wire::{MAX_MEMBERS, MAX_NAME_BYTES};
 
 use super::library::{Cluster, Config, Member};
 use super::values::MAX_DURATION;
-use super::{ConfigError, Consensus, NodeConfig, ProtocolKind, Role, ignored, split_address};
+use super::{ConfigError, Consensus, InitialRole, NodeConfig, ProtocolKind, ignored, split_address};
 use crate::setup::tls;
 use crate::storage::disk::OLDEST_FORMAT;
 
@@ -27,6 +28,9 @@ pub const MAX_SHARDS: u16 = 64;
 
 /// The zone is sent in the hello, whose size is limited.
 pub(crate) const MAX_ZONE_BYTES: usize = 64;
+
+/// `quorumscope serve` rejects a shorter token for its relay.
+const MIN_TOKEN_BYTES: usize = 16;
 
 /// The checks for every node.
 pub(super) fn check_common(config: &Config) -> Result<(), ConfigError> {
@@ -58,14 +62,13 @@ pub(super) fn check_server(config: &NodeConfig) -> Result<(), ConfigError> {
     )?;
     let cluster = &config.cluster;
     let has_no_observers_or_agents =
-        cluster.agents.is_none() && cluster.members.iter().all(|member| member.role != Role::Observer);
+        cluster.agents.is_none() && cluster.members.iter().all(|member| member.role != InitialRole::Observer);
     check_shards(cluster.shards, cluster.protocol, has_no_observers_or_agents)
         .map_err(|reason| ConfigError::new("cluster.shards", reason))?;
     check_regions(config)?;
     ignored::check_for_server(config)?;
 
     let relay = &config.relay;
-    let is_websocket_url = |url: &String| url.starts_with("ws://") || url.starts_with("wss://");
     let has_relay = relay.tabs_host.is_none() || relay.url.is_some();
     require(has_relay, "tabs_host", "tabs connect through a relay; also set url and token_file in [relay]")?;
     require(
@@ -73,9 +76,35 @@ pub(super) fn check_server(config: &NodeConfig) -> Result<(), ConfigError> {
         "tabs_url",
         "tabs_url needs tabs_host; set that too",
     )?;
-    require(relay.tabs_url.iter().all(is_websocket_url), "tabs_url", "tabs_url must begin with ws:// or wss://")?;
+    require(
+        relay.tabs_url.as_deref().is_none_or(is_websocket_url),
+        "tabs_url",
+        "tabs_url must begin with ws:// or wss://",
+    )?;
     let is_complete = config.relay.url.is_some() == config.relay.token_file.is_some();
     require(is_complete, "relay", "[relay] needs both url and token_file; set both or neither")
+}
+
+/// Checks an application's relay.
+pub(super) fn check_relay(config: &Config) -> Result<(), ConfigError> {
+    let Some(relay) = &config.relay else { return Ok(()) };
+    let problem = "the relay's URL must begin with ws:// or wss://; use the one that `quorumscope serve` prints";
+    require(is_websocket_url(&relay.url), "relay.url", problem)?;
+    let problem = "a wss:// relay needs the feature `wss` of quorumscope-node; enable it";
+    require(cfg!(feature = "wss") || !relay.url.starts_with("wss://"), "relay.url", problem)?;
+    require(
+        (MIN_TOKEN_BYTES..=MAX_NAME_BYTES).contains(&relay.token.len()),
+        "relay.token_file",
+        format!(
+            "the relay's token must have {MIN_TOKEN_BYTES} to {MAX_NAME_BYTES} bytes; use the one in its token file"
+        ),
+    )?;
+    let problem = format!("the live view shows at most {MAX_MEMBERS} nodes; remove the relay");
+    require(config.cluster.members.len() <= MAX_MEMBERS, "relay", problem)
+}
+
+fn is_websocket_url(url: &str) -> bool {
+    url.starts_with("ws://") || url.starts_with("wss://")
 }
 
 /// Validates the shard count.
@@ -104,7 +133,7 @@ pub(super) fn check_earlier_joiners(config: &Config) -> Result<(), ConfigError> 
     if cluster.is_initial_member(node_id) {
         return Ok(());
     }
-    let initial_members = cluster.members.iter().filter(|member| member.role != Role::Joining);
+    let initial_members = cluster.members.iter().filter(|member| member.role != InitialRole::Joining);
     let last_initial_id = initial_members.map(|member| member.id).max().unwrap_or_default();
     require(
         node_id > last_initial_id,
@@ -156,7 +185,7 @@ fn check_members(cluster: &Cluster) -> Result<(), ConfigError> {
             let problem = format!("{id} has the key of {earlier_id}; give each member its own key");
             require(member.key.is_none() || member.key != earlier.key, &key_of("key"), problem)?;
             // A replacement may take over the address of a lost node, which stays in the list.
-            let may_replace = member.role == Role::Joining || earlier.role == Role::Joining;
+            let may_replace = member.role == InitialRole::Joining || earlier.role == InitialRole::Joining;
             let problem = format!("{id} has the address of {earlier_id}; give each member its own address");
             require(may_replace || !peer.eq_ignore_ascii_case(&earlier.peer), &key_of("peer"), problem)?;
         }
@@ -168,7 +197,7 @@ fn check_members(cluster: &Cluster) -> Result<(), ConfigError> {
             format!("the zone's name is too long; use at most {MAX_ZONE_BYTES} bytes"),
         )?;
     }
-    let has_voters = !cluster.with_role(Role::Voter).is_empty();
+    let has_voters = !cluster.with_role(InitialRole::Voter).is_empty();
     require(has_voters, "cluster.member", "the cluster has no voters; list its initial voters with the role voter")
 }
 
@@ -182,7 +211,7 @@ fn check_member_keys(cluster: &Cluster) -> Result<(), ConfigError> {
                 format!("the certificate is for another node or authority; use the one that was issued to {id}");
             require(tls::certified_key(certificate, id, cluster.id).is_some(), &location, problem)?;
         }
-        if protocol.is_byzantine() && member.role == Role::Voter {
+        if protocol.is_byzantine() && member.role == InitialRole::Voter {
             let problem = format!("{protocol} needs the key of the initial voter {id}; use `Member::with_certificate`");
             require(member.key.is_some(), &location, problem)?;
         }
@@ -203,7 +232,7 @@ fn check_signers(config: &NodeConfig) -> Result<(), ConfigError> {
 
 fn check_regions(NodeConfig { cluster, .. }: &NodeConfig) -> Result<(), ConfigError> {
     cluster.regions.check(cluster.agents.is_some()).map_err(|problem| ConfigError::new("cluster.regions", problem))?;
-    let is_voter = |gateway| cluster.member(gateway).is_some_and(|member| member.role == Role::Voter);
+    let is_voter = |gateway| cluster.member(gateway).is_some_and(|member| member.role == InitialRole::Voter);
     let are_regions_complete =
         cluster.regions.gateways().all(|gateway| is_voter(gateway) && !cluster.region_voters(gateway).is_empty());
     require(

@@ -8,7 +8,7 @@ use quorumscope_core::crypto::{Hash256, Hasher256};
 use quorumscope_core::types::NodeId;
 
 use super::library::{self, Config};
-use super::{Cluster, ConfigError, Member, NodeConfig, Regions, Relay, Role};
+use super::{Cluster, ConfigError, InitialRole, Member, NodeConfig, Regions, Relay};
 use crate::setup::advice;
 use crate::setup::secret::SecretKey;
 
@@ -32,7 +32,10 @@ pub struct ReplicaConfig {
     /// The members outside this node's own region or level.
     remote_members: Vec<library::Member>,
     pub(crate) emulated_latency: Option<Duration>,
-    pub(crate) relay: Relay,
+    /// A server's `[relay]` section. An application's relay is in its `Config`.
+    pub(crate) server_relay: Relay,
+    /// The name under which the page shows the cluster.
+    pub(crate) name: String,
     /// Whether the application keeps its state on disk.
     pub(crate) is_on_disk: bool,
 }
@@ -44,7 +47,7 @@ impl ReplicaConfig {
         // The layout covers the initial observers. Peers thus reject a later node that lists itself as one, because no
         // leader would replicate to it.
         let mut layout = Hasher256::new();
-        for observer in config.cluster.with_role(Role::Observer) {
+        for observer in config.cluster.with_role(InitialRole::Observer) {
             layout.number(observer.0.into());
         }
         // The service name covers the backup. A restored store thus rejects a configuration without it, under which
@@ -61,7 +64,8 @@ impl ReplicaConfig {
             regions: Regions::default(),
             remote_members: Vec::new(),
             emulated_latency: None,
-            relay: Relay::default(),
+            server_relay: Relay::default(),
+            name: name.into(),
             is_on_disk: false,
             library: config,
         })
@@ -85,6 +89,11 @@ impl ReplicaConfig {
                  quorum, call `Node::retire` on the survivors, or restore a backup"
             ),
         }
+    }
+
+    /// Whether the node replicates an application's state machine.
+    pub(crate) fn is_application(&self) -> bool {
+        self.server_cluster.is_none()
     }
 
     pub(crate) fn key(&self) -> &SecretKey {
@@ -139,7 +148,8 @@ impl NodeConfig {
             regions: cluster.regions.clone(),
             remote_members: cluster.remote_members.iter().map(Member::to_library).collect(),
             emulated_latency: self.node.emulated_latency,
-            relay: self.relay.clone(),
+            server_relay: self.relay.clone(),
+            name: cluster.name.clone(),
             is_on_disk: false,
         }
     }
@@ -159,6 +169,7 @@ impl NodeConfig {
             },
             consensus: self.consensus.clone(),
             credentials: self.credentials.clone(),
+            relay: None,
         }
     }
 }
@@ -181,7 +192,8 @@ impl Cluster {
         if let Some(capacity) = self.agents {
             // With different founders, the replicas of a federation would place agents differently.
             digest.update(b"founders").number(capacity.cpu_milli.into()).number(capacity.memory_mib.into());
-            let mut founders: Vec<_> = self.all_members().filter(|member| member.role != Role::Joining).collect();
+            let mut founders: Vec<_> =
+                self.all_members().filter(|member| member.role != InitialRole::Joining).collect();
             founders.sort_by_key(|founder| founder.id);
             for founder in founders {
                 let zone = founder.zone.as_deref().unwrap_or_default();
