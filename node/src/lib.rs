@@ -106,9 +106,9 @@ pub use {
 pub mod causes {
     #[doc(inline)]
     pub use {
-        crate::os::entropy::EntropyError,
-        crate::setup::secret::KeyFileError,
-        crate::storage::disk::{Damage, RepairRejection},
+        super::os::entropy::EntropyError,
+        super::setup::secret::KeyFileError,
+        super::storage::disk::{Damage, RepairRejection},
         quorumscope_core::snapshot::LogBase,
         quorumscope_core::storage::LogGap,
     };

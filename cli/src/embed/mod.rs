@@ -59,7 +59,7 @@ pub struct Arguments {
     /// Only copy the scripts, for a preview server or for figures that are not in the HTML
     #[arg(long, conflicts_with = "all_pages")]
     scripts_only: bool,
-    /// The directory with Quorumscope's built page [default: the page in this executable, or else dist]
+    /// Directory of the built page [default: the page embedded in the binary, or else dist]
     #[arg(long, value_name = "DIR")]
     web_dir: Option<PathBuf>,
     #[command(flatten)]

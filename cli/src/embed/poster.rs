@@ -14,7 +14,7 @@ use super::options::Options;
 
 /// The widths of the two pictures, in CSS pixels.
 const WIDE: f64 = 720.0;
-const NARROW: f64 = 356.0;
+const NARROW: f64 = 332.0;
 
 /// The height that a figure has beside its panels, and the height of a frame of the app, as in `options.js`.
 const CONTROLS_HEIGHT: f64 = 160.0;

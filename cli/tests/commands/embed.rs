@@ -131,7 +131,7 @@ fn names_and_text_inject_no_markup() {
 #[test]
 fn each_mistake_is_reported_with_its_page() {
     let expectation = "\n#: switch Nodes: [3] | 2\nnodes = 3 #: 3 | 2\nuntil = '1s'\n\
-        step = [{ at = '1ms', crash = 'n1' }]\nexpect = [{ by = '1s', leader = 'any' }]";
+        step = [{ at = '1ms', crash = 'n1' }]\nexpect = [{ by = '1s', leaders = 1 }]";
     for (options, message) in [
         ("senario=split-brain", "did you mean \"scenario\""),
         ("scenario=split-bran", "split-brain"),

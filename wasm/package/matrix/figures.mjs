@@ -10,8 +10,18 @@ import { install, root } from "./tools.mjs";
 
 export const GUIDE = blocks(read("docs/how-to/embedding.md"));
 
-/** The guide's scenario, plus lines that Markdown, template engines and smart punctuation tend to corrupt. */
-export const SCENARIO = `${GUIDE.find(({ language }) => language === "toml").code}
+/** A scenario with lines that Markdown, template engines and smart punctuation tend to corrupt. */
+export const SCENARIO = `#: quorum-scope
+name = "The leader loses its majority"
+nodes = 5
+seed = 11
+
+#: 600ms The network splits. The leader reaches only one follower.
+[[step]]
+at = "600ms"
+bind = { old = "leader" }
+partition = [["old", "any-follower"], ["rest"]]
+
 # a -- b... "quoted" it's 1 < 2 && *1* _x_ {{ y }}
 [network]
 latency = [
