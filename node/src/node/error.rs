@@ -91,7 +91,8 @@ pub enum Rejection {
     /// The backup was not written, for this reason.
     #[error("{0}")]
     Backup(String),
-    /// The state could not be saved, for this reason. The node keeps its log, and tries again by itself.
+    /// The state could not be saved, for this reason. The node keeps its log, and tries again by itself. A Byzantine node
+    /// also rejects other requests with it, until a [repair](crate::Handle::propose_repair).
     #[error("{0}")]
     Snapshot(String),
     /// The node did not apply the entry at this index before the timeout.

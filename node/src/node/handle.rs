@@ -5,6 +5,7 @@ use std::fmt;
 use std::marker::PhantomData;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
@@ -65,6 +66,8 @@ pub(super) struct Connection {
     pub(super) backup_failures: Mutex<BackupFailures>,
     /// Whether a peer has reported that this node is no longer a member.
     pub(super) is_removed: AtomicBool,
+    /// Whether a panic in [`StateMachine::label`] has been logged.
+    pub(super) has_label_panicked: AtomicBool,
 }
 
 /// The result of a command.
@@ -115,11 +118,40 @@ impl<S: StateMachine> Handle<S> {
         &self,
         command: S::Command,
     ) -> impl Future<Output = Result<Applied<S::Output>, RequestError>> + Send + use<'_, S> {
+        let is_repair = false;
+        self.submit(command, is_repair)
+    }
+
+    /// Like [`Self::propose`], for a command that removes a value which keeps the state from being saved.
+    ///
+    /// A Byzantine protocol orders a limited number of entries without a checkpoint. So after two failed checkpoints in a
+    /// row, a node rejects linearizable reads and commands that [add data](StateMachine::adds_data) with
+    /// [`Rejection::Snapshot`], and after three all commands except these. The remaining entries suffice for about ten
+    /// attempts. Once the state can be saved, the nodes resume by themselves within a few seconds.
+    ///
+    /// # Errors
+    /// As for [`Self::propose`].
+    pub fn propose_repair(
+        &self,
+        command: S::Command,
+    ) -> impl Future<Output = Result<Applied<S::Output>, RequestError>> + Send + use<'_, S> {
+        let is_repair = true;
+        self.submit(command, is_repair)
+    }
+
+    fn submit(
+        &self,
+        command: S::Command,
+        is_repair: bool,
+    ) -> impl Future<Output = Result<Applied<S::Output>, RequestError>> + Send + use<'_, S> {
         let encoded = self.encode_with_label(&command);
         let adds_data = S::adds_data(&command);
         let shapes = if encoded.is_ok() { self.connection.unconfirmed_shapes(&command) } else { BTreeSet::new() };
         async move {
             let encoded = encoded.map_err(Rejection::Encoding)?;
+            if !is_repair {
+                self.connection.check_window(adds_data)?;
+            }
             let mut time_left = self.timeout;
             let deadline = self.deadline();
             let CommandResponse { index, term, result } = loop {
@@ -135,7 +167,7 @@ impl<S: StateMachine> Handle<S> {
                     break response;
                 }
                 // The command had no effect. Once this node has seen the activation open, `admit` waits for its end.
-                Box::pin(self.connection.barrier(deadline)).await?;
+                Box::pin(self.connection.unrestricted_barrier(deadline)).await?;
                 time_left = deadline - Instant::now();
             };
 
@@ -154,7 +186,7 @@ impl<S: StateMachine> Handle<S> {
     /// Only a node with a relay labels its commands. A label never makes a command too large.
     fn encode_with_label(&self, command: &S::Command) -> Result<Bytes, EncodingError> {
         if self.connection.config.relay.is_some()
-            && let Some(label) = S::label(command)
+            && let Some(label) = self.label_of(command)
         {
             let labelled = encode_command::<S>(command, &label[..label.floor_char_boundary(MAX_LABEL_BYTES)])?;
             if labelled.len() <= MAX_COMMAND_BYTES {
@@ -164,13 +196,24 @@ impl<S: StateMachine> Handle<S> {
         encode_command::<S>(command, "")
     }
 
+    fn label_of(&self, command: &S::Command) -> Option<String> {
+        let Ok(label) = catch_unwind(AssertUnwindSafe(|| S::label(command))) else {
+            if !self.connection.has_label_panicked.swap(true, Relaxed) {
+                tracing::error!(node = %self.id(), "`StateMachine::label` has panicked; such commands get no label");
+            }
+            return None;
+        };
+        label
+    }
+
     /// Reads the state linearizably: `read` sees every command that completed, on any node, before the call.
     ///
     /// Raft confirms the commit index with a quorum (thesis §6.4). A Paxos follower and the Byzantine protocols commit
     /// an empty entry. `read` runs on the state machine's thread, and this node applies no command meanwhile.
     ///
     /// # Errors
-    /// [`Rejection::Unavailable`] if no quorum responds before the [timeout](Self::with_timeout). Otherwise as for
+    /// [`Rejection::Unavailable`] if no quorum responds before the [timeout](Self::with_timeout), and
+    /// [`Rejection::Snapshot`] while a Byzantine node waits for a [repair](Self::propose_repair). Otherwise as for
     /// [`Self::read_stale`].
     ///
     /// # Panics
@@ -378,6 +421,13 @@ impl Connection {
 
     /// Waits until the local replica has applied everything that was committed before the call.
     pub(super) async fn barrier(&self, deadline: Instant) -> Result<(), Rejection> {
+        let is_restricted_request = true;
+        self.check_window(is_restricted_request)?;
+        self.unrestricted_barrier(deadline).await
+    }
+
+    /// Like [`Self::barrier`], also while the node waits for a repair.
+    pub(super) async fn unrestricted_barrier(&self, deadline: Instant) -> Result<(), Rejection> {
         let attempts = async {
             loop {
                 self.check_running()?;

@@ -10,6 +10,7 @@ mod hook_queue;
 #[cfg(feature = "metrics")]
 mod metrics;
 mod on_disk;
+mod repair;
 pub(crate) mod status;
 pub(crate) mod subscription;
 pub mod testing;
@@ -385,6 +386,7 @@ fn start_runtime(
             verification,
             backup_failures: Default::default(),
             is_removed: false.into(),
+            has_label_panicked: false.into(),
         };
         Ok((running, connection))
     })

@@ -44,7 +44,7 @@ pub struct Status {
     /// The index of the last snapshot, or 0 if there is none.
     pub snapshot_index: LogIndex,
     /// Why the latest attempt to save the state has failed, or to export it for a peer. The node keeps serving and tries
-    /// again, but its log grows meanwhile.
+    /// again, but its log grows meanwhile. Under a Byzantine protocol, see [`Handle::propose_repair`].
     pub snapshot_error: Option<String>,
     /// Why the latest [backup](Handle::backup) on this node has failed.
     pub backup_error: Option<String>,
@@ -59,6 +59,9 @@ pub struct Status {
     /// The peers whose last handshake failed, each with the reason, such as another state machine or cluster. Former
     /// members are left out.
     pub rejected_peers: Vec<(NodeId, String)>,
+    /// Why the [relay](crate::Relay) has rejected this node or closed its connection, for example because of a wrong
+    /// token. The node keeps trying. A relay that is unreachable or shuts down is not an error.
+    pub relay_error: Option<String>,
     /// Why the node is not ready for requests, or `None` if it is. After each start, a node is not ready until it has
     /// reached a quorum and caught up.
     pub stall: Option<Stall>,
@@ -303,6 +306,7 @@ impl Connection {
             learners: observation.members.learners,
             observers: observation.members.observers,
             rejected_peers: observation.rejected_peers,
+            relay_error: observation.relay_error,
             counters: observation.counters,
         })
     }

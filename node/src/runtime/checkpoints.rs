@@ -89,9 +89,11 @@ impl<P: NativeProtocol> Replica<P> {
                     self.state.checkpoints.latest_index = checkpoint.index;
                     self.disk.set_checkpoint_bytes(self.state.checkpoints.latest_bytes);
                     self.state.snapshot_failure = None;
+                    self.count_checkpoint(None);
                     self.executor.on_snapshot_made(checkpoint);
                 }
                 Ok(CheckpointOutcome::Skipped { index, reason }) => {
+                    self.count_checkpoint(Some(reason.clone()));
                     self.on_snapshot_failed(now, index, reason);
                     self.executor.on_snapshot_made(TakenSnapshot::skipped(index));
                 }

@@ -3,6 +3,10 @@
 //! The log still has every command, so no data is at risk, and a later command may repair the state. Under Raft and
 //! Paxos the protocol keeps waiting for its snapshot, and the replica captures a newer state after a delay. A Byzantine
 //! replica can save only the state of a checkpoint, so it skips that one and tries the next.
+//!
+//! PBFT and the hybrid order only four checkpoint intervals beyond the last stable checkpoint (PBFT §4.3), and a view
+//! change carries all of them, so that window cannot grow. A Byzantine node therefore admits fewer requests with each
+//! failure, and reserves the last interval for a repair. See [`FailedCheckpoints`].
 
 use quorumscope_core::types::{LogIndex, MonoTime, TimeDelta};
 
@@ -25,7 +29,43 @@ pub struct SnapshotFailure {
     retry_at: Option<MonoTime>,
 }
 
+/// The consecutive checkpoints that a Byzantine replica could not save. After one, the node still serves all requests.
+#[derive(Clone, Debug, Default)]
+pub struct FailedCheckpoints {
+    pub count: u32,
+    /// The state machine's latest error.
+    pub reason: String,
+}
+
+impl FailedCheckpoints {
+    /// Whether the node spends log entries only on commands that add no data, and on repairs. Linearizable reads and
+    /// expiries need entries too.
+    pub fn restricts_requests(&self) -> bool {
+        self.count >= 2
+    }
+
+    /// Whether the node accepts only repairs.
+    pub fn admits_only_repairs(&self) -> bool {
+        self.count >= 3
+    }
+}
+
 impl<P: NativeProtocol> Replica<P> {
+    /// Counts a Byzantine replica's checkpoint. `error` is `None` if it was saved.
+    pub(super) fn count_checkpoint(&mut self, error: Option<String>) {
+        let Some(verification) = &self.state.verification else { return };
+        verification.send_if_modified(|verification| {
+            let previous_count = verification.failed_checkpoints.count;
+            verification.failed_checkpoints = match error {
+                Some(reason) => FailedCheckpoints { count: previous_count.saturating_add(1), reason },
+                None => FailedCheckpoints::default(),
+            };
+            verification.failed_checkpoints.count != previous_count
+        });
+        let is_restricted = verification.borrow().failed_checkpoints.restricts_requests();
+        self.suspend_expiry(is_restricted);
+    }
+
     pub(super) fn on_snapshot_failed(&mut self, now: MonoTime, index: LogIndex, reason: String) {
         tracing::error!(index = index.0, reason, "cannot take a snapshot, so the log keeps growing");
         self.monitor.counters.snapshot_failures += 1;

@@ -66,7 +66,7 @@ impl Machine {
         if let Some(machine) = state.downcast_mut::<DiskMachine>() {
             return Some(machine.rehearse(now));
         }
-        Some(state.downcast_mut::<Sessions<UserMachine>>()?.rehearse(now))
+        Some(state.downcast_ref::<Sessions<UserMachine>>()?.machine().rehearse(now))
     }
 
     /// Wraps another state, which stands for the same state machine.

@@ -41,6 +41,8 @@ pub struct Observation {
     pub full_peers: Vec<NodeId>,
     /// The peers whose last handshake failed, with the reason.
     pub rejected_peers: Vec<(NodeId, String)>,
+    /// Why the relay has closed the connection, until it accepts the node again.
+    pub relay_error: Option<String>,
     /// The fatal error that halted the node, if any.
     pub fatal: Option<String>,
     /// Totals since the node started.

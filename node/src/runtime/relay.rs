@@ -42,6 +42,7 @@ impl<P: NativeProtocol> Replica<P> {
             LinkEvent::Frame(Frame::Cluster(cluster)) if self.peers.is_some() => {
                 relay.is_up = true;
                 relay.has_lost_frames = false;
+                self.state.relay_error = None;
                 self.executor.recorder().records.clear();
                 // The replica's clock must change too: `sync_clock` copies it to the executor in every turn.
                 self.clock.set_epoch(cluster.epoch_unix_us);
@@ -96,9 +97,19 @@ impl<P: NativeProtocol> Replica<P> {
     /// Logs why the relay has closed the connection, unless the last attempt ended for the same reason.
     fn on_relay_problem(&mut self, problem: Problem) {
         let is_repeated = self.state.relay_problem.replace(problem.code) == Some(problem.code);
-        if !is_repeated && problem.code != ErrorCode::ShuttingDown {
-            tracing::warn!(reason = problem.text, "the relay has closed the connection; retrying");
+        if problem.code == ErrorCode::ShuttingDown {
+            return;
         }
+        // The relay's own text for a wrong token addresses a browser.
+        let reason = if problem.code == ErrorCode::NotAdmitted && self.peers.is_some() {
+            "the relay has rejected the token; give both the same one".into()
+        } else {
+            problem.text
+        };
+        if !is_repeated {
+            tracing::warn!(reason, "the relay has closed the connection; retrying");
+        }
+        self.state.relay_error = Some(reason);
     }
 
     /// Drops this node's messages on the links in `cut`, if the node allows that.

@@ -133,6 +133,8 @@ pub(super) struct ReplicaState {
     pub(super) paused_frames: VecDeque<Frame>,
     /// The reason for which the relay last closed the connection.
     pub(super) relay_problem: Option<ErrorCode>,
+    /// Describes `relay_problem`, until the relay has accepted the node again.
+    pub(super) relay_error: Option<String>,
     /// Set during shutdown: the deadline for transferring leadership.
     pub(super) stop_deadline: Option<Instant>,
     /// The error that made the store stop accepting writes.

@@ -105,6 +105,7 @@ impl<P: NativeProtocol> Replica<P> {
             disk_wait: self.writer.oldest_wait(now),
             full_peers: disk_pressure.full_peers(),
             rejected_peers: peers.filter_map(|peer| Some((peer.node, peer.rejection?))).collect(),
+            relay_error: self.state.relay_error.clone(),
             fatal: self.executor.stop_reason().map(ToString::to_string),
             counters: Counters { forged: self.executor.forged(), ..self.monitor.counters.clone() },
             epoch: self.protocol().epochs().map(|(proofs, _)| proofs.len() as u64),

@@ -44,6 +44,10 @@ const MAX_ENTRY_BYTES: u32 = (1 << 20) + (16 << 10);
 /// Batches between checkpoints. Not configurable, because all replicas must use the same interval.
 const CHECKPOINT_INTERVAL: u32 = 128;
 
+/// The interval of the ticks in an application's idle cluster, under PBFT and the hybrid. Each takes a sequence number,
+/// and a state that cannot be saved has few of those left for its repair. Commands and expiries advance log time anyway.
+const APPLICATION_TICK_INTERVAL: TimeDelta = TimeDelta::from_secs(86_400);
+
 /// A Byzantine replica stores a stable checkpoint once the log takes this many bytes and is as large as the state. This
 /// is about one interval of small batches, so a small state is stored at each checkpoint.
 const SNAPSHOT_LOG_BYTES: u32 = 512 << 10;
@@ -168,7 +172,7 @@ fn request_limits() -> Limits {
 /// A replica suspects the primary once a request has waited 1.5 times the maximum election timeout.
 fn pbft_settings(config: &ReplicaConfig) -> pbft::Settings {
     let raft::Config { voters, election_timeout: (_, max_timeout), heartbeat, .. } = raft_timing(config);
-    pbft::Settings {
+    let mut settings = pbft::Settings {
         max_batch_requests: BATCH_REQUESTS,
         pipeline: 2,
         checkpoint_interval: CHECKPOINT_INTERVAL,
@@ -181,7 +185,11 @@ fn pbft_settings(config: &ReplicaConfig) -> pbft::Settings {
         max_snapshot_bytes: 2 * STATE_QUOTA_BYTES,
         snapshot_log_bytes: SNAPSHOT_LOG_BYTES,
         ..pbft::Settings::new(config.cluster.id, voters)
+    };
+    if config.is_application() {
+        settings.tolerance.jump = APPLICATION_TICK_INTERVAL;
     }
+    settings
 }
 
 /// The validated PBFT configuration, and the node's keys.

@@ -9,6 +9,7 @@ use quorumscope_core::machine::user::{Agreement, Scope};
 use quorumscope_core::types::LogIndex;
 
 use super::Replica;
+use super::failed_snapshots::FailedCheckpoints;
 use super::protocols::NativeProtocol;
 
 /// An application's version and checks, shared by its state machine, event loop, reporter and handles.
@@ -30,6 +31,8 @@ pub struct Verification {
     pub requested_index: LogIndex,
     /// The shapes of this node's commands that a Byzantine quorum has been seen to decode.
     pub confirmed_shapes: BTreeSet<u64>,
+    /// The checkpoints that a Byzantine replica has failed to save since its last successful one.
+    pub failed_checkpoints: FailedCheckpoints,
 }
 
 impl Verification {

@@ -309,7 +309,7 @@ async fn upgrade_migrates_once_and_rejects_old_binary() {
 
 #[tokio::test]
 async fn failed_migration_keeps_old_version() {
-    for (protocol, method) in [(Raft, "migrate"), (Paxos, "migrate with a panic")] {
+    for (protocol, method) in [(Raft, "migrate"), (Paxos, "migrate with a panic"), (Raft, "expire")] {
         let mut cluster = start_cluster(protocol, 3).await;
         append_rows(cluster.node(0), 0..1).await;
         let mut upgraded = Vec::new();
@@ -328,6 +328,22 @@ async fn failed_migration_keeps_old_version() {
         }
         assert_rows(&cluster, 4).await;
     }
+}
+
+/// A rehearsal never commits, so it misses this error. The guide names the remedy.
+#[tokio::test]
+async fn corrected_migration_recovers_from_failed_commit() {
+    let mut cluster = start_cluster(Raft, 1).await;
+    append_rows(cluster.node(0), 1..2).await;
+    let disk = SimDisk::of_node(cluster.config(0));
+    disk.state().failing_method = "commit of the migration";
+    let node = cluster.restart_as(0, ledger::<2>).await.unwrap();
+    assert_mentions(with_timeout(node.stopped()).await, "commit of the migration is broken");
+    node.kill().await;
+
+    disk.state().failing_method = "";
+    let node = cluster.restart_as(0, ledger::<2>).await.unwrap();
+    assert_eq!(node.read(|ledger| ledger.rows.clone()).await, Ok(vec![1, MIGRATION_ROW]));
 }
 
 #[tokio::test]

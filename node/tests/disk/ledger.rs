@@ -108,6 +108,9 @@ impl<const VERSION: u32> DiskStateMachine for Ledger<VERSION> {
         let mut transaction = Transaction { disk: &self.disk, contents };
         batch.run(&mut transaction)?;
         self.disk.intercept_call("commit")?;
+        if transaction.contents.rows.contains(&MIGRATION_ROW) {
+            self.disk.intercept_call("commit of the migration")?;
+        }
         self.rows.clone_from(&transaction.contents.rows);
         self.disk.state().committed = transaction.contents;
         Ok(())
@@ -165,6 +168,9 @@ impl<const VERSION: u32> DiskStateMachine for Ledger<VERSION> {
 
     fn migrate(Transaction { disk, contents }: &mut Transaction<'_>, _: &Context) -> DiskResult {
         contents.rows.push(MIGRATION_ROW);
+        if disk.state().failing_method == "expire" {
+            contents.rows.push(EXPIRING_ROW);
+        }
         let panics = disk.state().failing_method == "migrate with a panic";
         assert!(!panics, "migrate with a panic is broken");
         disk.intercept_call("migrate")

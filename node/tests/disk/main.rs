@@ -3,4 +3,5 @@
 #![cfg(target_os = "linux")]
 
 mod faults;
+mod kit;
 mod ledger;

@@ -42,6 +42,8 @@ const SKIPPED: [SkippedGroup; 7] = [
             "node::tests::divergence::",
             "node::tests::encoding::serde_types_survive_snapshot::hotstuff",
             "node::tests::encoding::serde_types_survive_snapshot::hybrid",
+            "node::tests::failed_saves::corrected_serialization",
+            "node::tests::failed_saves::window_stays_open",
             "node::tests::in_code::cluster_from_pem_grows",
             "node::tests::lifecycle::removed_node",
             "node::tests::operations::",

@@ -173,6 +173,11 @@ pub(super) fn differing_path<T: Serialize>(left: &T, right: &T) -> Result<Option
     Ok(changed_path(&left, &right))
 }
 
+/// The segment that a map's key adds to a path, such as `.worker` or `[3]`.
+pub(super) fn path_segment<T: Serialize + ?Sized>(key: &T) -> String {
+    item::key_segment(&encode(key).unwrap_or_default())
+}
+
 fn changed_path(left: &Encoded, right: &Encoded) -> Option<String> {
     if left.hash == right.hash { None } else { first_difference(&left.bytes, &right.bytes) }
 }

@@ -4,13 +4,14 @@
 //! order of a list in an output, and fields that only one side has. They are not cryptographic.
 
 use core::any::type_name;
+use core::fmt::{self, Write as _};
 use core::hash::Hasher as _;
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorumscope_base::digest::DigestChain;
 use serde::{Deserialize, Serialize, ser};
 
-use super::encoding::Order;
+use super::encoding::{self, Order};
 
 #[cfg(test)]
 mod tests;
@@ -32,8 +33,18 @@ pub struct Fingerprint {
     pub(super) bytes: u64,
     /// A hash of the whole value, including the fields that `fields` leaves out.
     pub(super) total_hash: u64,
-    /// The number of elements and entries in all collections.
-    pub(super) records: u64,
+    /// The data under each path, such as `.accounts[].history`. An upgrade compares these, and names the paths.
+    contents: BTreeMap<String, Contents>,
+}
+
+/// A summary of the values that have one path.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+struct Contents {
+    hash: u64,
+    /// The number of elements and entries in those values.
+    records: u64,
+    /// How often the path occurs as a key of a flattened map, which serde does not distinguish from a field beside it.
+    flattened_keys: u64,
 }
 
 impl Fingerprint {
@@ -42,11 +53,21 @@ impl Fingerprint {
         let mut fields = BTreeMap::<Path, u64>::new();
         let mut bytes = 0;
         let mut total_hash = 0_u64;
-        let mut records = 0;
+        let mut contents = BTreeMap::<String, Contents>::new();
         let add_leaf = &mut |leaf: Leaf<'_>| {
-            bytes += LEAF_OVERHEAD_BYTES + leaf.bytes.len() as u64;
-            records += leaf.record_count();
             let hash = leaf.hash();
+            let at_path = match contents.get_mut(leaf.name) {
+                Some(known) => known,
+                None => contents.entry(leaf.name.into()).or_default(),
+            };
+            at_path.hash = at_path.hash.wrapping_add(hash);
+            at_path.records += leaf.record_count();
+            if leaf.kind == LeafKind::FlattenedKey {
+                at_path.flattened_keys += 1;
+                return;
+            }
+
+            bytes += LEAF_OVERHEAD_BYTES + leaf.bytes.len() as u64;
             total_hash = total_hash.wrapping_add(hash);
             let sum = fields.entry(leaf.path).or_default();
             *sum = sum.wrapping_add(hash);
@@ -55,14 +76,41 @@ impl Fingerprint {
             }
         };
 
-        let walker = Walker { identifies_elements: true, ..Walker::new(add_leaf) };
+        let mut name = String::new();
+        let walker = Walker { identifies_elements: true, name: Some(&mut name), ..Walker::new(add_leaf) };
         value.serialize(walker).ok()?;
-        Some(Self { fields, bytes, total_hash, records })
+        Some(Self { fields, bytes, total_hash, contents })
     }
 
-    /// One hash of all fields.
-    pub(super) fn combined_hash(&self) -> u64 {
-        self.fields.values().copied().fold(0, u64::wrapping_add)
+    /// The paths of the value. A collection precedes its elements, and the root is the empty path.
+    pub(super) fn paths(&self) -> impl Iterator<Item = &str> {
+        self.contents.keys().map(String::as_str)
+    }
+
+    pub(super) fn has_path(&self, path: &str) -> bool {
+        self.contents.contains_key(path)
+    }
+
+    /// Returns the numbers of records at `path` in this value and in `later`, if `later` has fewer.
+    pub(super) fn shrinkage_at(&self, later: &Self, path: &str) -> Option<(u64, u64)> {
+        let before = self.contents_at(path);
+        let after = later.contents_at(path);
+        if after.records < before.records {
+            Some((before.records, after.records))
+        } else if after.flattened_keys < before.flattened_keys {
+            Some((before.flattened_keys, after.flattened_keys))
+        } else {
+            None
+        }
+    }
+
+    /// Whether both values have the same data at `path`. A missing field equals an empty one.
+    pub(super) fn matches_at(&self, other: &Self, path: &str) -> bool {
+        self.contents_at(path) == other.contents_at(path)
+    }
+
+    fn contents_at(&self, path: &str) -> Contents {
+        self.contents.get(path).copied().unwrap_or_default()
     }
 }
 
@@ -83,7 +131,7 @@ pub fn command_shapes<T: Serialize + ?Sized>(command: &T) -> BTreeSet<u64> {
         let shape = match leaf.kind {
             LeafKind::Name => extend_hash(path_and_kind, leaf.bytes),
             LeafKind::Number => combine_hashes(path_and_kind, leaf.bytes.len() as u64),
-            LeafKind::Length | LeafKind::Entry | LeafKind::Other => {
+            LeafKind::Length | LeafKind::Entry | LeafKind::FlattenedKey | LeafKind::Other => {
                 combine_hashes(path_and_kind, leaf.bytes.is_empty().into())
             }
         };
@@ -125,6 +173,10 @@ pub(super) struct Path {
 }
 
 impl Path {
+    /// The two fields of a Byzantine replica's report: a hash of all fields, and one of the snapshot.
+    pub(super) const WHOLE_STATE: Self = Self { depth: 0, hash: 0 };
+    pub(super) const SNAPSHOT_FORMAT: Self = Self { depth: 0, hash: 1 };
+
     fn child(self, name: &[u8]) -> Self {
         Self { depth: self.depth.saturating_add(1), hash: extend_hash(self.hash, name) }
     }
@@ -133,6 +185,8 @@ impl Path {
 /// A scalar, the name of a variant, or the length of a sequence.
 struct Leaf<'a> {
     path: Path,
+    /// The path as text. Unlike `path`, it has a segment for each collection and tuple. Only a fingerprint sets it.
+    name: &'a str,
     /// A hash of the keys and the positions that lead to the value.
     keys_hash: u64,
     /// Empty for zero, `false`, `None` and everything empty.
@@ -148,6 +202,8 @@ enum LeafKind {
     Length,
     /// The presence of a key in a map.
     Entry,
+    /// The presence of a key in a flattened map. It counts as a record, but is not part of any hash.
+    FlattenedKey,
     Other,
 }
 
@@ -156,7 +212,7 @@ impl Leaf<'_> {
         match self.kind {
             LeafKind::Length => self.bytes.iter().fold(0, |length, byte| (length << 8) | u64::from(*byte)),
             LeafKind::Entry => 1,
-            LeafKind::Name | LeafKind::Number | LeafKind::Other => 0,
+            LeafKind::Name | LeafKind::Number | LeafKind::FlattenedKey | LeafKind::Other => 0,
         }
     }
 
@@ -191,11 +247,22 @@ struct Walker<'a> {
     kind: LeafKind,
     /// Whether a leaf's hash depends on the element of a list or set that contains it.
     identifies_elements: bool,
+    /// A buffer that all levels share. Its first `name_len` bytes are this walker's [`Leaf::name`].
+    name: Option<&'a mut String>,
+    name_len: usize,
 }
 
 impl<'a> Walker<'a> {
     fn new(visit: &'a mut dyn FnMut(Leaf<'_>)) -> Self {
-        Self { visit, path: Path::default(), keys_hash: 0, kind: LeafKind::Other, identifies_elements: false }
+        Self {
+            visit,
+            path: Path::default(),
+            keys_hash: 0,
+            kind: LeafKind::Other,
+            identifies_elements: false,
+            name: None,
+            name_len: 0,
+        }
     }
 
     fn reborrow(&mut self) -> Walker<'_> {
@@ -205,7 +272,22 @@ impl<'a> Walker<'a> {
             keys_hash: self.keys_hash,
             kind: self.kind,
             identifies_elements: self.identifies_elements,
+            name: self.name.as_deref_mut(),
+            name_len: self.name_len,
         }
+    }
+
+    fn extend_name(mut self, segment: fmt::Arguments<'_>) -> Self {
+        if let Some(name) = &mut self.name {
+            name.truncate(self.name_len);
+            name.write_fmt(segment).expect("a `String` accepts all text");
+            self.name_len = name.len();
+        }
+        self
+    }
+
+    fn enter_named_field(self, name: &str) -> Self {
+        self.enter_field(name.as_bytes()).extend_name(format_args!(".{name}"))
     }
 
     fn enter_field(self, name: &[u8]) -> Self {
@@ -229,17 +311,18 @@ impl<'a> Walker<'a> {
 
     fn enter_variant(mut self, name: &str) -> Self {
         self.reborrow().with_kind(LeafKind::Name).visit_leaf(name.as_bytes());
-        self.enter_field(name.as_bytes())
+        self.enter_named_field(name)
     }
 
     /// Visits a leaf, and returns whether it is empty.
     fn visit_leaf(&mut self, bytes: &[u8]) -> bool {
-        (self.visit)(Leaf { path: self.path, keys_hash: self.keys_hash, kind: self.kind, bytes });
+        let name = self.name.as_ref().map_or("", |name| &name[..self.name_len]);
+        (self.visit)(Leaf { path: self.path, name, keys_hash: self.keys_hash, kind: self.kind, bytes });
         bytes.is_empty()
     }
 
     fn into_compound(self) -> Compound<'a> {
-        Compound { walker: self, position: 0, is_flattened: false, order: Order::Unknown }
+        Compound { walker: self, position: 0, is_flattened: false, key_segment: String::new(), order: Order::Unknown }
     }
 }
 
@@ -250,6 +333,8 @@ struct Compound<'a> {
     position: u64,
     /// serde presents a struct with a flattened field as a map of unknown length. Its keys count as field names.
     is_flattened: bool,
+    /// The current key of a flattened map, as a segment of [`Leaf::name`].
+    key_segment: String,
     /// Decides whether an element of a sequence is identified by its position, by its value, or not at all.
     order: Order,
 }
@@ -392,7 +477,7 @@ impl ser::SerializeSeq for Compound<'_> {
 
     fn serialize_element<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), Error> {
         self.position += 1;
-        let walker = self.walker.reborrow();
+        let walker = self.walker.reborrow().extend_name(format_args!("[]"));
         let element = match self.order {
             Order::Significant => walker.enter_key(self.position),
             Order::Derived | Order::Arbitrary => walker.enter_key(hash_value(value)),
@@ -412,16 +497,24 @@ impl ser::SerializeMap for Compound<'_> {
 
     fn serialize_key<T: Serialize + ?Sized>(&mut self, key: &T) -> Result<(), Error> {
         self.position = hash_value(key);
+        if self.is_flattened && self.walker.name.is_some() {
+            self.key_segment = encoding::path_segment(key);
+        }
         Ok(())
     }
 
     fn serialize_value<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), Error> {
         if self.is_flattened {
-            return self.walker.reborrow().enter_field(&self.position.to_le_bytes()).walk_field_value(value);
+            let field = self.walker.reborrow().enter_field(&self.position.to_le_bytes());
+            let mut field = field.extend_name(format_args!("{}", self.key_segment));
+            if field.name.is_some() {
+                Walker { kind: LeafKind::FlattenedKey, ..field.reborrow() }.visit_leaf(&[]);
+            }
+            return field.walk_field_value(value);
         }
         let mut entry = self.walker.reborrow().enter_key(self.position);
         entry.reborrow().with_kind(LeafKind::Entry).visit_leaf(PRESENCE_MARKER);
-        entry.walk_field_value(value)
+        entry.extend_name(format_args!("[]")).walk_field_value(value)
     }
 
     fn end(mut self) -> WalkResult {
@@ -436,8 +529,9 @@ macro_rules! impl_positional_compounds {
             type Error = Error;
 
             fn $method<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), Error> {
+                let element = self.walker.reborrow().extend_name(format_args!(".{}", self.position));
                 self.position += 1;
-                value.serialize(self.walker.reborrow().enter_key(self.position)).map(drop)
+                value.serialize(element.enter_key(self.position)).map(drop)
             }
 
             fn end(self) -> WalkResult {
@@ -460,7 +554,7 @@ macro_rules! impl_named_compounds {
             type Error = Error;
 
             fn serialize_field<T: Serialize + ?Sized>(&mut self, name: &'static str, value: &T) -> Result<(), Error> {
-                self.walker.reborrow().enter_field(name.as_bytes()).walk_field_value(value)
+                self.walker.reborrow().enter_named_field(name).walk_field_value(value)
             }
 
             fn skip_field(&mut self, name: &'static str) -> Result<(), Error> {

@@ -85,14 +85,16 @@ pub trait StateMachine: Snapshotter + Send + Sized + 'static {
         short_type_name::<Self>()
     }
 
-    /// Whether a command may make the state larger. A node that is low on disk space accepts only the other commands.
+    /// Whether a command may make the state larger. A node that is low on disk space accepts only the other commands, and
+    /// so does a Byzantine replica that has failed to save two checkpoints in a row.
     fn adds_data(_command: &Self::Command) -> bool {
         true
     }
 
     /// A short text for a command, such as `ann +5`. It is all that the relay and the live view learn of the command.
     ///
-    /// A node that has a relay calls it in `propose`, and stores the first 128 bytes in the log with the command.
+    /// A node that has a relay calls it in `propose`, and stores the first 128 bytes in the log with the command. After
+    /// a panic, the command has no label.
     fn label(_command: &Self::Command) -> Option<String> {
         None
     }
@@ -192,7 +194,9 @@ pub type SnapshotError = Box<dyn core::error::Error + Send + Sync>;
 /// Converts a state to a snapshot and back.
 ///
 /// Every type that implements serde's `Serialize` and `Deserialize` implements this trait. Implement it yourself for a
-/// state that wraps another in-memory store, or that is shared with the rest of the program through an `Arc`.
+/// state that wraps another in-memory store, or that is shared with the rest of the program through an `Arc`. An upgrade
+/// that converts or migrates such a state also needs [`fingerprint`](Self::fingerprint) and
+/// [`new_empty`](Self::new_empty).
 ///
 /// Byzantine protocols sign snapshots, so there equal states must produce equal bytes. In your own `save`, use
 /// [`encoding::encode_deterministic`].
@@ -211,8 +215,26 @@ pub trait Snapshotter {
 
     /// Summarizes the state with [`Fingerprint::of`], so that replicas can compare it. With `None`, Raft and Paxos
     /// compare only outputs, because the snapshots of equal states may differ.
+    ///
+    /// Under a Byzantine protocol it is part of the format, so a release that adds it needs [`Previous::converting`].
     fn fingerprint(&self) -> Option<Fingerprint> {
         None
+    }
+
+    /// Creates an empty state that shares no data, lock or file with any other. A node restores a snapshot into it, to
+    /// rehearse an upgrade without touching the live state.
+    #[must_use]
+    fn new_empty() -> Option<Self>
+    where
+        Self: Sized,
+    {
+        None
+    }
+
+    /// Whether this is the implementation for serde types.
+    #[doc(hidden)]
+    fn is_serde_type(&self) -> bool {
+        false
     }
 
     /// Like `save`, but rejects a state whose bytes may differ between nodes. `None` if `save` is hand-written.
@@ -221,13 +243,15 @@ pub trait Snapshotter {
         Ok(None)
     }
 
-    /// An independent copy, or `None` if `save` is hand-written.
+    /// Restores a snapshot as an independent state. Returns `None` if `new_empty` does.
     #[doc(hidden)]
-    fn copy_by_serde(&self) -> Result<Option<Self>, SnapshotError>
+    fn restore_copy(snapshot: &[u8]) -> Result<Option<Self>, SnapshotError>
     where
         Self: Sized,
     {
-        Ok(None)
+        let Some(mut copy) = Self::new_empty() else { return Ok(None) };
+        copy.restore(snapshot)?;
+        Ok(Some(copy))
     }
 
     /// Converts the state to a type that lacks some of its fields.
@@ -259,8 +283,12 @@ impl<T: Serialize + DeserializeOwned> Snapshotter for T {
         Ok(Some(encoding::encode_deterministic(self)?))
     }
 
-    fn copy_by_serde(&self) -> Result<Option<Self>, SnapshotError> {
-        Ok(Some(encoding::decode(&encoding::encode_checked(self)?)?))
+    fn is_serde_type(&self) -> bool {
+        true
+    }
+
+    fn restore_copy(snapshot: &[u8]) -> Result<Option<Self>, SnapshotError> {
+        Ok(Some(encoding::decode_lossless(snapshot)?))
     }
 
     fn drop_new_fields<Old: Serialize + DeserializeOwned>(&self) -> Result<Old, SnapshotError> {

@@ -173,21 +173,23 @@ impl UserMachine {
     /// after a failure.
     #[must_use]
     pub fn fingerprint(&self) -> Option<Fingerprint> {
-        let version = self.agreement.version?;
-        let state = self.state.as_deref()?;
-        if self.failure().is_some() {
-            return None;
-        }
-        match run_isolated("hashing the state", || state.fingerprint(version)) {
-            Ok(fingerprint) => fingerprint,
-            // A Byzantine replica whose conversion fails would be outvoted by old binaries, so it names the cause.
-            Err(reason) if self.agreement.is_byzantine && version != state.version() => {
-                self.fail(reason);
-                None
-            }
-            // The next snapshot reports the cause. Until then, the replicas still compare their outputs.
-            Err(_) => None,
-        }
+        self.try_fingerprint().ok().flatten()
+    }
+
+    /// An error means that the state cannot be saved either. The next snapshot reports the cause.
+    fn try_fingerprint(&self) -> Result<Option<Fingerprint>, String> {
+        let (Some(version), Some(state), None) = (self.version(), self.state.as_deref(), self.failure()) else {
+            return Ok(None);
+        };
+        run_isolated("hashing the state", || state.fingerprint(version))
+    }
+
+    /// Whether a snapshot would succeed now. It serializes the whole state.
+    #[must_use]
+    pub fn can_save(&self) -> bool {
+        let failure = self.failure.clone();
+        self.save_guarded(&failure);
+        failure.get().is_none()
     }
 
     /// Reports every later change to `observer`.

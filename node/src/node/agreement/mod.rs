@@ -33,8 +33,8 @@ const CONTROL_TIMEOUT: Duration = Duration::from_secs(2);
 /// The delay after a failure in the background.
 const BACKOFF: Duration = Duration::from_millis(100);
 
-/// The maximum number of empty commands after an upgrade. It covers several Byzantine checkpoints.
-const MAX_EMPTY_COMMANDS: u32 = 512;
+/// The maximum number of empty commands after an upgrade or a repair. It covers several Byzantine checkpoints.
+pub(super) const MAX_EMPTY_COMMANDS: u32 = 512;
 
 /// The keys of a flattened map are shapes too, so their number needs a limit. Beyond it, the node forgets them all.
 const MAX_CONFIRMED_SHAPES: usize = 1 << 16;
@@ -66,6 +66,7 @@ impl Connection {
                 _ = self.replica.failure() => {}
                 () = self.run_reporter(announcement) => {}
                 _ = self.compact_after_upgrades() => {}
+                () = self.resume_after_repairs() => {}
             }
         });
     }
@@ -99,7 +100,7 @@ impl Connection {
     pub(super) async fn admit(&self, command: &[u8], admit: Admit, deadline: Instant) -> Result<Bytes, Rejection> {
         if !self.verification.borrow().has_started {
             // This reports why a node cannot start, for example because it is not a voter.
-            self.barrier(deadline).await?;
+            self.unrestricted_barrier(deadline).await?;
         }
         self.wait_until_verified(deadline).await?;
         self.wait_for_activation(deadline).await?;
@@ -289,7 +290,7 @@ impl Connection {
 
     /// Waits until the node has applied all entries that were committed before it started.
     async fn catch_up(&self) {
-        while !self.may_submit().await || self.barrier(Instant::now() + DEFAULT_TIMEOUT).await.is_err() {
+        while !self.may_submit().await || self.unrestricted_barrier(Instant::now() + DEFAULT_TIMEOUT).await.is_err() {
             sleep(BACKOFF).await;
         }
     }
@@ -306,7 +307,7 @@ impl Connection {
     }
 
     /// Proposes one of the node's own commands, and waits until this replica has applied it. Pauses after a failure.
-    async fn apply_internal(&self, command: Command) {
+    pub(super) async fn apply_internal(&self, command: Command) {
         match self.replica.execute(command, None).await {
             Ok(response) => drop(self.replica.applied.clone().wait_for(|applied| *applied >= response.index).await),
             Err(_) => sleep(BACKOFF).await,
@@ -333,7 +334,10 @@ impl Connection {
 
     /// Proposes empty commands until a checkpoint that includes `index` is stored.
     async fn store_checkpoint_after(&self, index: LogIndex) -> Result<(), Rejection> {
+        let mut changes = self.verification.subscribe();
         for _ in 0..MAX_EMPTY_COMMANDS {
+            // The entries that remain without a checkpoint are needed for a repair.
+            drop(changes.wait_for(|verification| verification.failed_checkpoints.count == 0).await);
             if self.observe().await?.snapshot_index >= index {
                 break;
             }

@@ -1,11 +1,13 @@
 //! Tests an implementation of [`DiskStateMachine`] by calling it as a node would, without a cluster.
 //!
 //! A reference database applies each command in its own batch, and is never interrupted. A second database must pass
-//! through the same states, whatever happens to it.
+//! through the same states, whatever happens to it. `torn_commits` examines the files within a commit.
+
+mod torn_commits;
 
 use std::collections::BTreeMap;
 use std::fmt::{self, Debug};
-use std::io::{self, BufReader, Read};
+use std::io::{self, BufRead as _, BufReader, Read};
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::{fs, thread};
@@ -32,6 +34,14 @@ const POSITION_KEYS: [u8; 5] = [0, 1, 2, 128, u8::MAX];
 
 const MAX_POSITION_BYTES: u64 = 10_000;
 
+/// A position holds the outputs of a batch, so some are large. The first large one is the eighth of a run.
+const LARGE_POSITION_BYTES: usize = (1 << 20) + 1;
+const POSITIONS_PER_LARGE_ONE: usize = 128;
+const FIRST_LARGE_POSITION: usize = 8;
+
+/// The most bytes that one read returns to `install`.
+const MAX_READ_BYTES: u64 = 12;
+
 /// The length at which a value in a message is cut off.
 const MAX_VALUE_CHARS: usize = 400;
 
@@ -42,6 +52,10 @@ const INTERRUPTION_ERROR: &str = "the test has interrupted this call";
 ///
 /// A crash is simulated by copying the open database's directory, and continuing with the copy. That is what a killed
 /// process leaves behind. A power loss is not simulated, so a `sync` that omits its fsync may pass.
+///
+/// A crash within a commit is reconstructed from the files before and after it. That finds data and positions that are
+/// committed separately to two files, or appended separately to one log. It cannot find two commits within `write_batch`
+/// that overwrite the same file.
 ///
 /// # Examples
 ///
@@ -172,7 +186,7 @@ impl<D: DiskStateMachine<Output: Debug + PartialEq>, T: Debug + PartialEq> DiskS
     }
 
     /// Replaces crashes with clean restarts. Use it for a store whose background threads change its files, because a copy
-    /// of those may be inconsistent.
+    /// of those may be inconsistent. Also use it for one that commits two files atomically through a temporary journal.
     #[must_use]
     pub fn without_crashes(self) -> Self {
         Self { has_crashes: false, ..self }
@@ -217,6 +231,9 @@ impl<D: DiskStateMachine<Output: Debug + PartialEq>, T: Debug + PartialEq> DiskS
         };
         run.run_reference().map_err(during("with one command in each batch"))?;
         run.replay_with_events()?;
+        if self.has_crashes {
+            run.tear_commits()?;
+        }
         run.install_exports()
     }
 }
@@ -303,10 +320,18 @@ impl<D: DiskStateMachine<Output: Debug + PartialEq>, T: Debug + PartialEq> Run<'
         while let Some(export) = exports.pop() {
             if is_interrupted {
                 let half = &export.bytes[..export.bytes.len() / 2];
-                drop(replica.database.install(D::VERSION, &mut BufReader::new(half.chain(FailingReader))));
+                let mut input = BufReader::new(self.short_reads(half).chain(FailingReader));
+                if replica.database.install(D::VERSION, &mut input).is_ok() && !export.bytes.is_empty() {
+                    return Err("`install` has succeeded although its input failed; it must read the input to its \
+                        end, and return the error of a read"
+                        .into());
+                }
                 replica = self.reopen_after_crash(replica).map_err(during("after an interrupted installation"))?;
             }
             self.install(&mut replica, &export)?;
+            // A node continues without opening the database again.
+            let situation = "directly after an installation, which must also refresh any cached data";
+            self.apply_batch(&mut replica).map_err(during(situation))?;
             replica = self.crash(replica).map_err(during("after an installation"))?;
             self.apply_batch(&mut replica).map_err(during("after an installation"))?;
 
@@ -320,13 +345,14 @@ impl<D: DiskStateMachine<Output: Debug + PartialEq>, T: Debug + PartialEq> Run<'
 
     fn install(&mut self, replica: &mut Replica<D>, export: &Export) -> DiskResult {
         let situation = format!("after installing the snapshot of command {}", export.applied);
-        let mut input = &export.bytes[..];
-        replica.database.install(D::VERSION, &mut input).map_err(during("in an installation"))?;
-        let rule =
-            "`snapshot` must pin the data, `export` must write all of it, and `install` must replace all data with it";
+        let mut input = BufReader::new(self.short_reads(&export.bytes));
+        let result = replica.database.install(D::VERSION, &mut input);
+        result.map_err(during("in an installation, whose reads may return fewer bytes than requested"))?;
+        let rule = "`snapshot` must pin the data, `export` must write all of it, and `install` must replace all data with \
+            it, also if a read returns fewer bytes than requested";
         self.compare_contents(&replica.database, export.applied, rule).map_err(during(&situation))?;
-        if !input.is_empty() {
-            return Err(format!("{situation}: `install` has not read all its input").into());
+        if !input.fill_buf()?.is_empty() {
+            return Err(format!("{situation}: `install` must read its input to the end").into());
         }
 
         // The database may now have its own old positions, the exporter's, or none.
@@ -335,6 +361,10 @@ impl<D: DiskStateMachine<Output: Debug + PartialEq>, T: Debug + PartialEq> Run<'
         replica.current = Commit { applied: export.applied, positions };
         replica.commit(0, self.next_position(), |_| Ok(()))?;
         replica.sync()
+    }
+
+    fn short_reads<'b>(&mut self, bytes: &'b [u8]) -> ShortReader<'b> {
+        ShortReader { bytes, rng: Rng::new(self.rng.below(u64::MAX), 0) }
     }
 
     fn apply_batch(&mut self, replica: &mut Replica<D>) -> DiskResult {
@@ -454,7 +484,8 @@ impl<D: DiskStateMachine<Output: Debug + PartialEq>, T: Debug + PartialEq> Run<'
         self.position_count += 1;
         let mut value = vec![key];
         value.extend(self.position_count.to_le_bytes());
-        let padding_bytes = self.rng.below(MAX_POSITION_BYTES) as usize;
+        let is_large = self.position_count % POSITIONS_PER_LARGE_ONE == FIRST_LARGE_POSITION;
+        let padding_bytes = if is_large { LARGE_POSITION_BYTES } else { self.rng.below(MAX_POSITION_BYTES) as usize };
         value.extend((0..=u8::MAX).cycle().take(padding_bytes));
         Position { key, value }
     }
@@ -478,7 +509,8 @@ impl<D: DiskStateMachine> Replica<D> {
             D::store_position(transaction, position)?;
             if sorted(D::positions(transaction)?) != commit.position_values() {
                 return Err("the transaction does not have the stored positions; `store_position` must write to the \
-                    transaction that has the data, and keep the positions with other keys, and `write_batch` must commit"
+                    transaction that has the data, store values of any size, and keep the positions with other keys, and \
+                    `write_batch` must commit"
                     .into());
             }
             Ok(result)
@@ -606,6 +638,19 @@ fn copy_directory(from: &Path, to: &Path) -> io::Result<()> {
         }
     }
     Ok(())
+}
+
+/// Returns a few bytes at a time, as a file or a decompressor may at any point.
+struct ShortReader<'a> {
+    bytes: &'a [u8],
+    rng: Rng,
+}
+
+impl Read for ShortReader<'_> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let length = buffer.len().min(1 + self.rng.below(MAX_READ_BYTES) as usize);
+        self.bytes.read(&mut buffer[..length])
+    }
 }
 
 struct FailingReader;

@@ -6,9 +6,9 @@ use prometheus_client::encoding::text;
 use prometheus_client::registry::Registry;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use super::{impl_queue_machine, start_confirmed_cluster, under_each_protocol, wait_for_status};
+use super::{cluster_size, impl_queue_machine, start_confirmed_cluster, under_each_protocol, wait_for_status};
 use crate::testing::TestCluster;
-use crate::{Context, LogIndex, ProtocolKind, Rejection, RequestError, StateMachine};
+use crate::{Context, LogIndex, ProtocolKind, Rejection, RequestError, StateMachine, TimeDelta, WallTime};
 
 /// An attribute called `name` collides with the field.
 #[derive(Default, Serialize, Deserialize)]
@@ -122,4 +122,128 @@ async fn refund_of_zero_appears_in_result_and_metrics() {
 
     let index = node.propose(5).await.unwrap().index;
     assert!(node.take_snapshot().await.unwrap() >= index);
+}
+
+/// `LastRefund`, after a correction that writes a refund of zero without its sign.
+#[derive(Default, Serialize, Deserialize)]
+struct CorrectedRefund(Option<String>);
+
+impl_queue_machine!(CorrectedRefund, |state, cents: u64| -> () { state.0 = Some((-(cents as i64)).to_string()) });
+
+/// Both the logged checks and the node's own record cover the state that cannot be saved.
+#[tokio::test]
+async fn corrected_serialization_replays_the_log() {
+    for protocol in [ProtocolKind::Raft, ProtocolKind::Pbft] {
+        let mut cluster = start_confirmed_cluster(protocol, LastRefund::default).await;
+        cluster.node(0).propose(0).await.unwrap();
+        // A start causes a check.
+        cluster.restart(1).await.unwrap();
+        cluster.node(1).propose(0).await.unwrap();
+
+        let size = cluster_size(protocol).into();
+        for index in 0..size {
+            cluster.kill(index).await;
+        }
+        let mut nodes = Vec::new();
+        for index in 0..size {
+            nodes.push(cluster.restart_as(index, CorrectedRefund::default).await.unwrap());
+        }
+        for node in &nodes {
+            assert_eq!(node.read(|state| state.0.clone()).await, Ok(Some("0".into())));
+        }
+    }
+}
+
+/// Has an expiry every 10 ms once `timer` is set.
+#[derive(Default, Serialize, Deserialize)]
+struct Journal {
+    refund: Option<Refund>,
+    timer: Option<WallTime>,
+}
+
+#[derive(Serialize, Deserialize)]
+enum Change {
+    Refund(u64),
+    StartTimer,
+    Nothing,
+}
+
+impl StateMachine for Journal {
+    type Command = Change;
+    type Output = ();
+
+    fn apply(&mut self, change: Change, context: &Context) {
+        match change {
+            Change::Refund(cents) => self.refund = Some(Refund { is_negative: true, cents }),
+            Change::StartTimer => self.timer = Some(context.time),
+            Change::Nothing => {}
+        }
+    }
+
+    fn adds_data(change: &Change) -> bool {
+        matches!(change, Change::Refund(_))
+    }
+
+    fn next_expiry(&self) -> Option<WallTime> {
+        self.timer
+    }
+
+    fn expire(&mut self, now: WallTime) {
+        self.timer = Some(now + TimeDelta::from_millis(10));
+    }
+}
+
+/// Neither commands, reads, expiries nor a restart use up the entries that the protocol orders without a checkpoint.
+async fn window_stays_open_for_repair(protocol: ProtocolKind) {
+    let mut cluster = start_confirmed_cluster(protocol, Journal::default).await;
+    let propose_until_rejected = async |change: fn() -> Change| loop {
+        match cluster.node(0).propose(change()).await {
+            Ok(_) => {}
+            Err(RequestError::Rejected(Rejection::Snapshot(reason))) => return reason,
+            Err(error) => panic!("{error}"),
+        }
+    };
+    let reason = propose_until_rejected(|| Change::Refund(0)).await;
+    assert!(reason.contains("`propose_repair`") && reason.contains("`.refund`"), "{reason}");
+    assert!(matches!(cluster.node(0).read(|_| ()).await, Err(Rejection::Snapshot(_))));
+    cluster.node(0).propose(Change::StartTimer).await.unwrap();
+    propose_until_rejected(|| Change::Nothing).await;
+
+    // The log comes to rest although the timer is due.
+    let mut previous_index = LogIndex::ZERO;
+    loop {
+        let index = cluster.node(0).status().await.unwrap().commit_index;
+        if std::mem::replace(&mut previous_index, index) == index {
+            break;
+        }
+        tokio::time::sleep(std::time::Duration::from_millis(300)).await;
+    }
+
+    cluster.restart(1).await.unwrap();
+    cluster.node(1).propose_repair(Change::Refund(5)).await.unwrap();
+    for node in cluster.running() {
+        wait_for_status(node, |status| status.snapshot_error.is_none() && status.counters.snapshot_failures > 0).await;
+    }
+    let index = cluster.node(0).propose(Change::Refund(6)).await.unwrap().index;
+    // Only the timer appends entries now.
+    cluster.node(0).wait_for_index(LogIndex(index.0 + 20)).await.unwrap();
+}
+
+mod window_stays_open_for_repair {
+    use super::{ProtocolKind, window_stays_open_for_repair};
+
+    #[tokio::test]
+    async fn pbft() {
+        window_stays_open_for_repair(ProtocolKind::Pbft).await;
+    }
+
+    #[tokio::test]
+    async fn hotstuff() {
+        window_stays_open_for_repair(ProtocolKind::HotStuff).await;
+    }
+
+    #[tokio::test]
+    async fn hybrid() {
+        window_stays_open_for_repair(ProtocolKind::Hybrid).await;
+    }
 }

@@ -51,6 +51,7 @@ impl<const IS_LABELLED: bool> StateMachine for Notes<IS_LABELLED> {
     }
 
     fn label(note: &String) -> Option<String> {
+        assert!(note != "no label", "cannot label the note");
         if IS_LABELLED { Some(format!("{} bytes, {}", note.len(), "€".repeat(100))) } else { None }
     }
 }
@@ -520,4 +521,28 @@ async fn label_needs_a_relay_and_never_rejects_a_command() {
     cluster.restart(0).await.unwrap();
     cluster.node(0).propose(largest()).await.unwrap();
     assert_eq!(LABEL_CALLS.load(Relaxed), 1);
+}
+
+#[tokio::test]
+async fn panicking_label_fails_no_command() {
+    let relay = TappedRelay::start().await;
+    let mut cluster = TestCluster::start(ProtocolKind::Raft, 1, Notes::<true>::default).await.unwrap();
+    relay.connect(&mut cluster, 0, false).await;
+    for _ in 0..2 {
+        assert_eq!(cluster.node(0).propose("no label".into()).await.unwrap().output, "no label");
+    }
+}
+
+#[tokio::test]
+async fn wrong_token_appears_in_status() {
+    let relay = TappedRelay::start().await;
+    let mut cluster = TestCluster::start(ProtocolKind::Raft, 1, Notes::<true>::default).await.unwrap();
+    cluster.config_mut(0).relay =
+        Some(Relay::new(format!("ws://{}{PEER_PATH}", relay.relay), "another token, also long"));
+    cluster.restart(0).await.unwrap();
+    let status = wait_for_status(cluster.node(0), |status| status.relay_error.is_some()).await;
+    assert!(status.relay_error.unwrap().contains("token"));
+
+    relay.connect(&mut cluster, 0, false).await;
+    assert_eq!(cluster.node(0).status().await.unwrap().relay_error, None);
 }

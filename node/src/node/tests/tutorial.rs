@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use crate::testing::TestCluster;
-use crate::{Context, Node, ProtocolKind, RequestError, SnapshotError, Snapshotter, StateMachine, Update};
+use crate::{Context, Fingerprint, Node, ProtocolKind, RequestError, SnapshotError, Snapshotter, StateMachine, Update};
 
 type Error = Box<dyn std::error::Error>;
 
@@ -19,6 +19,14 @@ impl Snapshotter for Bank {
 
     fn restore(&mut self, snapshot: &[u8]) -> Result<(), SnapshotError> {
         self.0.lock().unwrap().restore(snapshot)
+    }
+
+    fn fingerprint(&self) -> Option<Fingerprint> {
+        self.0.lock().unwrap().fingerprint()
+    }
+
+    fn new_empty() -> Option<Self> {
+        Some(Self::default())
     }
 }
 

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use super::{impl_queue_machine, start_confirmed_cluster, wait_for_status};
 use crate::ProtocolKind::{Pbft, Raft};
 use crate::testing::TestCluster;
-use crate::{Context, LogIndex, NodeId, Previous, SnapshotError, Snapshotter, StateMachine};
+use crate::{Context, Fingerprint, LogIndex, NodeId, Previous, SnapshotError, Snapshotter, StateMachine};
 use crate::{Update, WallTime};
 use queue::{Command, Queue, v1};
 
@@ -50,6 +50,15 @@ impl<const FORMAT: u8, const VERSION: u32> Snapshotter for Versioned<FORMAT, VER
     fn restore(&mut self, snapshot: &[u8]) -> Result<(), SnapshotError> {
         self.0 = u64::from_le_bytes(snapshot[1..].try_into()?);
         Ok(())
+    }
+
+    /// The first version has none, so the second one adds it.
+    fn fingerprint(&self) -> Option<Fingerprint> {
+        if VERSION == 1 { None } else { Fingerprint::of(&self.0) }
+    }
+
+    fn new_empty() -> Option<Self> {
+        Some(Self::default())
     }
 }
 

@@ -9,6 +9,7 @@ use quorumscope_core::executor::{FrozenState, LiveApplier, StopReason};
 use quorumscope_core::types::{LogIndex, MonoTime};
 use tokio::sync::Notify;
 
+use super::summary::MachineSummary;
 use super::worker::{EventLoopLink, Report};
 use super::{MachineThread, PANIC_REASON};
 use crate::os::lock;
@@ -152,11 +153,26 @@ impl<P: NativeProtocol> Replica<P> {
         };
     }
 
+    /// While `is_suspended`, the protocol appends no ticks for expiries. Any other entry still runs those that are due.
+    pub(in crate::runtime) fn suspend_expiry(&mut self, is_suspended: bool) {
+        if let Some(summary) = self.executor.machine().get::<MachineSummary>()
+            && summary.is_expiry_suspended != is_suspended
+        {
+            self.set_summary(summary.clone(), is_suspended);
+        }
+    }
+
+    fn set_summary(&mut self, mut summary: MachineSummary, is_expiry_suspended: bool) {
+        summary.is_expiry_suspended = is_expiry_suspended;
+        let summary = self.executor.machine().with_state(summary);
+        self.executor.set_summary(summary);
+    }
+
     fn on_machine_report(&mut self, report: Report) {
         match report {
             Report::Summary(summary) => {
-                let summary = self.executor.machine().with_state(summary);
-                self.executor.set_summary(summary);
+                let previous = self.executor.machine().get::<MachineSummary>();
+                self.set_summary(summary, previous.is_some_and(|previous| previous.is_expiry_suspended));
             }
             Report::Batch(batch, duration) => {
                 if let Some(attached) = &mut self.machine_thread {

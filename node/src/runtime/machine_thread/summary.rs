@@ -18,6 +18,8 @@ use crate::runtime::Machine;
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct MachineSummary {
     next_expiry: Option<WallTime>,
+    /// Whether to hide `next_expiry` from the protocol. Only the event loop sets it.
+    pub(super) is_expiry_suspended: bool,
     convicted: Vec<Conviction>,
     failure: OnceCell<String>,
     format: u8,
@@ -27,6 +29,7 @@ impl MachineSummary {
     pub(super) fn from_machine(machine: &Machine) -> Self {
         Self {
             next_expiry: machine.next_expiry(),
+            is_expiry_suspended: false,
             convicted: machine.convictions().to_vec(),
             failure: match machine.failure() {
                 Some(failure) => OnceCell::from(failure.to_owned()),
@@ -64,7 +67,7 @@ impl LogApplier for MachineSummary {
     }
 
     fn next_expiry(&self) -> Option<WallTime> {
-        self.next_expiry
+        if self.is_expiry_suspended { None } else { self.next_expiry }
     }
 
     fn convictions(&self) -> &[Conviction] {

@@ -86,6 +86,9 @@ pub trait DiskStateMachine: Send + Sized + 'static {
 
     /// Replaces all data with the output of [`export`](Self::export), outside a transaction of the node.
     ///
+    /// It must read `input` to its end, and return the error of a failed read. A read may return fewer bytes than requested.
+    /// Also refresh whatever `self` has cached, because the node continues without opening the database again.
+    ///
     /// It need be neither atomic nor durable. After a crash, the node opens the database and repeats the call.
     fn install(&mut self, version: u32, input: &mut dyn BufRead) -> DiskResult;
 
@@ -98,7 +101,8 @@ pub trait DiskStateMachine: Send + Sized + 'static {
     /// Migrates the data when this version is activated. A cluster that was created with this version never calls it.
     ///
     /// Each node first rehearses it in transactions that are rolled back. An error there keeps the old version active,
-    /// so verify the result here, for example by counting rows.
+    /// so verify the result here, for example by counting rows. Check deferred constraints here too: a rehearsal never
+    /// commits, and an error in the real commit stops all nodes.
     fn migrate(_transaction: &mut Self::Transaction<'_>, _context: &Context) -> DiskResult {
         Ok(())
     }

@@ -7,12 +7,20 @@ use serde::de::DeserializeOwned;
 
 use super::{Context, SnapshotError, Snapshotter, StateMachine};
 use crate::machine::encoding::{self, EncodingError};
-use crate::machine::fingerprint::{self, hash_unordered};
+use crate::machine::fingerprint::{self, Fingerprint, hash_unordered};
+
+const NO_COPY_ERROR: &str = "a state with its own `Snapshotter` cannot be copied; implement `Snapshotter::new_empty`";
+
+const NO_FINGERPRINT_ERROR: &str = "the state cannot be checked for lost data; implement `Snapshotter::fingerprint`, and \
+    under a Byzantine protocol describe the version that lacks it with `Previous::converting`";
 
 /// The formats of the version before `S`, for [`StateMachine::previous`].
 ///
 /// While that version is active, a node accepts only commands that it can express, and writes commands, outputs and
 /// snapshots in its types. The old version's `apply` is never called.
+///
+/// A *path* names a part of the state by its serialized names: `.jobs` is a field, `.jobs[].tags` a field of all its
+/// elements, `.0` part of a tuple, and `.` the whole state. A path includes everything below it. Errors quote paths.
 ///
 /// # Examples
 ///
@@ -56,15 +64,22 @@ pub struct Previous<S> {
     pub(in crate::machine) commands: CommandFormats,
     /// `None` if the state has the same format in both versions.
     to_old: Option<ConversionFn<S>>,
-    restore: RestoreFn<S>,
+    /// `None` if `S` restores old snapshots by itself.
+    from_old: Option<DecodeFn<S>>,
     /// Replaces the result of `to_old` with the state in an old snapshot.
     load_old: RestoreFn<Box<dyn Snapshotter>>,
-    migrate: fn(&mut S, &Context),
-    may_remove_records: bool,
+    migrate: Option<fn(&mut S, &Context)>,
+    /// Whether `to_old` matches fields by name, so that a field which the old type lacks is a new one.
+    converts_by_name: bool,
+    /// The paths whose data need not survive the old format.
+    new_fields: &'static [&'static str],
+    /// The paths at which `migrate` may remove records.
+    shrinking_paths: &'static [&'static str],
 }
 
 type ConversionFn<S> = Box<dyn Fn(&S) -> Result<Box<dyn Snapshotter>, SnapshotError>>;
 type RestoreFn<S> = fn(&mut S, &[u8]) -> Result<(), SnapshotError>;
+type DecodeFn<S> = fn(&[u8]) -> Result<S, SnapshotError>;
 type RecodeFn<T> = fn(&[u8]) -> Result<T, EncodingError>;
 
 /// Passes encoded commands and outputs through the old version's types.
@@ -90,6 +105,7 @@ impl<S: StateMachine> Previous<S> {
                 *old_state = Box::new(encoding::decode::<Old>(snapshot)?);
                 Ok(())
             },
+            converts_by_name: true,
             ..Self::commands_of::<Old>()
         }
     }
@@ -98,7 +114,9 @@ impl<S: StateMachine> Previous<S> {
     /// yourself, or have restructured the state.
     ///
     /// `S` must restore the snapshots of `Old`, by itself or through [`Self::restore_with`], and `to_old` must then
-    /// reproduce them. So `S` keeps a field that it no longer needs until its version is active.
+    /// reproduce them. So `S` keeps a field that it no longer needs until its version is active. The state must also
+    /// survive the way to `Old` and back, except for its [new fields](Self::with_new_fields). Otherwise the node neither
+    /// saves it nor activates the version.
     #[must_use]
     pub fn converting<Old: StateMachine>(to_old: fn(&S) -> Old) -> Self {
         Self { to_old: Some(Box::new(move |state| Ok(Box::new(to_old(state))))), ..Self::commands_of::<Old>() }
@@ -119,10 +137,12 @@ impl<S: StateMachine> Previous<S> {
             version: Old::VERSION,
             commands,
             to_old: None,
-            restore: S::restore,
+            from_old: None,
             load_old: |old_state, snapshot| (**old_state).restore(snapshot),
-            migrate: |_, _| {},
-            may_remove_records: false,
+            migrate: None,
+            converts_by_name: false,
+            new_fields: &[],
+            shrinking_paths: &[],
         }
     }
 
@@ -132,10 +152,18 @@ impl<S: StateMachine> Previous<S> {
         Self { version: S::VERSION.saturating_sub(1), ..Self::commands_of::<S>() }
     }
 
-    /// Restores the previous version's snapshots with `restore` instead of [`Snapshotter::restore`].
+    /// Reads the previous version's snapshots with `from_old` instead of [`Snapshotter::restore`]. The returned state must
+    /// share nothing with any other.
     #[must_use]
-    pub fn restore_with(self, restore: fn(&mut S, &[u8]) -> Result<(), SnapshotError>) -> Self {
-        Self { restore, ..self }
+    pub fn restore_with(self, from_old: fn(&[u8]) -> Result<S, SnapshotError>) -> Self {
+        Self { from_old: Some(from_old), ..self }
+    }
+
+    /// Names the [paths](Previous) that `to_old` omits on purpose, although they change before the activation. A restart
+    /// may reset them, and the activation does. [`Self::of`] finds its new fields by itself.
+    #[must_use]
+    pub fn with_new_fields(self, paths: &'static [&'static str]) -> Self {
+        Self { new_fields: paths, ..self }
     }
 
     /// Calls `migrate` when the new version is activated. A cluster that was created with that version never calls it.
@@ -144,13 +172,14 @@ impl<S: StateMachine> Previous<S> {
     /// version is not activated if a rehearsal panics, or [removes records](Self::removing_records).
     #[must_use]
     pub fn on_activation(self, migrate: fn(&mut S, &Context)) -> Self {
-        Self { migrate, ..self }
+        Self { migrate: Some(migrate), ..self }
     }
 
-    /// Allows [`Self::on_activation`] to reduce the total number of elements and entries in the state's collections.
+    /// Allows [`Self::on_activation`] to reduce the number of elements and entries in the collections at these
+    /// [paths](Previous). Each path is counted separately.
     #[must_use]
-    pub fn removing_records(self) -> Self {
-        Self { may_remove_records: true, ..self }
+    pub fn removing_records(self, paths: &'static [&'static str]) -> Self {
+        Self { shrinking_paths: paths, ..self }
     }
 
     /// Calls `read` with the state as the previous version represents it.
@@ -181,7 +210,7 @@ impl<S: StateMachine> Previous<S> {
 
     /// Restores an old snapshot, and checks that the next one would not lose any of it.
     pub(in crate::machine) fn restore(&self, state: &mut S, snapshot: &[u8]) -> Result<(), SnapshotError> {
-        (self.restore)(state, snapshot)?;
+        self.restore_unchecked(state, snapshot)?;
         if self.is_reproduced(state, snapshot)? {
             return Ok(());
         }
@@ -192,6 +221,47 @@ impl<S: StateMachine> Previous<S> {
             "the conversion does not reproduce the state of version {} at `{path}`; for a renamed field use \
              `Previous::converting`, keep a removed field until the new version is active, and check that `restore_with` \
              and `to_old` pass on all data",
+            self.version
+        )
+        .into())
+    }
+
+    /// Goes through [`Snapshotter::restore`], because other code may share `state`.
+    fn restore_unchecked(&self, state: &mut S, snapshot: &[u8]) -> Result<(), SnapshotError> {
+        match self.from_old {
+            Some(from_old) => state.restore(&from_old(snapshot)?.save()?),
+            None => state.restore(snapshot),
+        }
+    }
+
+    /// Checks that a restart would get `state` back from `snapshot`, which has the old format.
+    pub(in crate::machine) fn check_snapshot(&self, state: &S, snapshot: &[u8]) -> Result<(), SnapshotError> {
+        if self.to_old.is_none() && self.from_old.is_none() {
+            return Ok(());
+        }
+        let restored_state = match self.from_old {
+            Some(from_old) => from_old(snapshot)?,
+            None => S::restore_copy(snapshot)?.ok_or(NO_COPY_ERROR)?,
+        };
+        let restored = fingerprint_of(&restored_state)?;
+        let live = fingerprint_of(state)?;
+
+        let mut lost_paths: Vec<_> = live.paths().chain(restored.paths()).collect();
+        lost_paths.retain(|path| !live.matches_at(&restored, path) && !is_listed(path, self.new_fields));
+        // If the new type lacks an old field, one that looks new may be that field under another name.
+        if self.converts_by_name
+            && !lost_paths.is_empty()
+            && let Some(old) = self.with_old_state(state, |old_state| old_state.fingerprint())?
+            && old.paths().all(|path| live.has_path(path))
+        {
+            lost_paths.retain(|path| old.has_path(path));
+        }
+
+        let Some(path) = lost_paths.first() else { return Ok(()) };
+        Err(format!(
+            "the data at `{}` does not survive the format of version {}; pass it on in `Previous::converting` and \
+             `restore_with`, or list a field that only the new version has in `Previous::with_new_fields`",
+            display_path(path),
             self.version
         )
         .into())
@@ -213,25 +283,39 @@ impl<S: StateMachine> Previous<S> {
         Ok(stored_hash == converted_hash || stored_hash != hash_of(&*old_state)?)
     }
 
-    /// Like [`Self::activate`], but fails if the state loses data.
-    pub(in crate::machine) fn rehearse(&self, state: &mut S, context: &Context) -> Result<(), SnapshotError> {
-        if self.to_old.is_some() {
-            let snapshot = self.with_old_state(state, |old_state| old_state.save())??;
-            self.restore(state, &snapshot)?;
-        }
+    /// Like [`Self::activate`] on a copy of `state`, but fails if data is lost. Returns `None` if the state cannot be
+    /// copied, and the activation would not change it.
+    pub(in crate::machine) fn rehearse(&self, state: &S, context: &Context) -> Result<Option<S>, SnapshotError> {
+        let Some(mut copy) = S::restore_copy(&state.save()?)? else {
+            let changes_state = self.to_old.is_some() || self.migrate.is_some();
+            return if changes_state { Err(NO_COPY_ERROR.into()) } else { Ok(None) };
+        };
 
-        let count_records = |state: &S| state.fingerprint().map(|fingerprint| fingerprint.records);
-        let records_before = count_records(state);
-        (self.migrate)(state, context);
-        if let (Some(before), Some(after)) = (records_before, count_records(state))
-            && after < before
-            && !self.may_remove_records
-        {
-            return Err(format!(
-                "`on_activation` leaves {after} of the {before} records in the state's collections; if that is \
-                 intended, add `Previous::removing_records`"
-            )
-            .into());
+        if self.to_old.is_some() {
+            let snapshot = self.with_old_state(&copy, |old_state| old_state.save())??;
+            self.check_snapshot(&copy, &snapshot)?;
+            self.restore(&mut copy, &snapshot)?;
+        }
+        if let Some(migrate) = self.migrate {
+            let before = fingerprint_of(&copy)?;
+            migrate(&mut copy, context);
+            self.check_record_counts(&before, &fingerprint_of(&copy)?)?;
+        }
+        Ok(Some(copy))
+    }
+
+    fn check_record_counts(&self, before: &Fingerprint, after: &Fingerprint) -> Result<(), SnapshotError> {
+        for path in before.paths() {
+            if let Some((count_before, count_after)) = before.shrinkage_at(after, path)
+                && !is_listed(path, self.shrinking_paths)
+            {
+                return Err(format!(
+                    "`on_activation` leaves {count_after} of the {count_before} records at `{}`; if that is intended, \
+                     list that path in `Previous::removing_records`",
+                    display_path(path)
+                )
+                .into());
+            }
         }
         Ok(())
     }
@@ -243,11 +327,34 @@ impl<S: StateMachine> Previous<S> {
     pub(in crate::machine) fn activate(&self, state: &mut S, context: &Context) -> Result<(), SnapshotError> {
         if self.to_old.is_some() {
             let snapshot = self.with_old_state(state, |old_state| old_state.save())??;
-            (self.restore)(state, &snapshot)?;
+            self.restore_unchecked(state, &snapshot)?;
         }
-        (self.migrate)(state, context);
+        if let Some(migrate) = self.migrate {
+            migrate(state, context);
+        }
         Ok(())
     }
+}
+
+fn fingerprint_of(state: &impl Snapshotter) -> Result<Fingerprint, SnapshotError> {
+    if let Some(fingerprint) = state.fingerprint() {
+        return Ok(fingerprint);
+    }
+    // If `Serialize` has failed, this returns its error.
+    state.save()?;
+    Err(NO_FINGERPRINT_ERROR.into())
+}
+
+/// Whether `path` is in `list`, or lies below one of its paths.
+fn is_listed(path: &str, list: &[&str]) -> bool {
+    list.iter().any(|listed| match path.strip_prefix(listed.trim_end_matches('.')) {
+        Some(rest) => rest.is_empty() || rest.starts_with(['.', '[']),
+        None => false,
+    })
+}
+
+fn display_path(path: &str) -> &str {
+    if path.is_empty() { "." } else { path }
 }
 
 impl<S> fmt::Debug for Previous<S> {

@@ -27,6 +27,9 @@ use serde::{Deserialize, Serialize};
 use crate::machine::fingerprint::{MAX_FIELDS, Path};
 use crate::machine::{Context, StateMachine};
 
+/// See [`Hashes::fields`].
+const MAX_BYZANTINE_FIELDS: usize = 2;
+
 /// The identity of a replica and of its cluster.
 #[derive(Clone, Debug)]
 pub struct ReplicaInfo {
@@ -153,7 +156,8 @@ pub enum Scope {
 pub struct Hashes {
     /// Must be equal on all replicas.
     pub(super) common: u64,
-    /// Each must be equal on the replicas whose state has that field. Empty under a Byzantine protocol.
+    /// Each must be equal on the replicas that report it. Empty if the state cannot be saved. A Byzantine replica reports
+    /// only [`Path::WHOLE_STATE`] and [`Path::SNAPSHOT_FORMAT`].
     pub(super) fields: BTreeMap<Path, u64>,
 }
 
@@ -264,6 +268,12 @@ impl Agreement {
     #[must_use]
     pub fn last_upgrade_index(&self) -> LogIndex {
         self.upgraded
+    }
+
+    /// The index of the first change to the state after the check that precedes the latest change.
+    #[must_use]
+    pub fn last_change_index(&self) -> LogIndex {
+        self.changed
     }
 
     /// The voters that have not announced the next version. Empty if no upgrade is in progress.
@@ -469,7 +479,7 @@ impl Agreement {
     }
 
     fn on_report(&mut self, sender: NodeId, index: LogIndex, hashes: Option<&Hashes>) {
-        let max_fields = if self.is_byzantine { 0 } else { MAX_FIELDS };
+        let max_fields = if self.is_byzantine { MAX_BYZANTINE_FIELDS } else { MAX_FIELDS };
         let is_within_limit = hashes.is_none_or(|hashes| hashes.fields.len() <= max_fields);
         if self.is_voter(sender)
             && is_within_limit
@@ -501,7 +511,9 @@ impl Agreement {
         for hashes in check.reports.values().flatten() {
             let agreeing_reports = check.reports_agreeing_with(hashes);
             if self.is_quorum(|voter| agreeing_reports.contains_key(&voter)) {
-                let is_confirmed = agreeing_reports.values().all(|hashes| hashes.matches(&check.local_hashes));
+                // If the honest voters omit a field, a faulty one can report any hash for it.
+                let differing_reports = agreeing_reports.values().filter(|hashes| !hashes.matches(&check.local_hashes));
+                let is_confirmed = differing_reports.count() <= self.max_faulty();
                 return Some(if is_confirmed { Verdict::Confirmed } else { Verdict::Outvoted(check.index) });
             }
         }

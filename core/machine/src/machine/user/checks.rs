@@ -3,6 +3,7 @@
 //! The checks in the log verify a replay only up to the last of them. For the entries after it, a node keeps a
 //! [`ReplayRecord`] of its own latest results.
 
+use std::collections::BTreeMap;
 use std::sync::OnceLock;
 
 use quorumscope_base::types::{LogIndex, NodeId, WallTime};
@@ -12,7 +13,7 @@ use super::agreement::{Agreement, Control, Hashes, Scope, Verdict};
 use super::transaction::Target;
 use super::{StateChange, UserMachine, run_isolated};
 use crate::machine::RawStateMachine as _;
-use crate::machine::fingerprint::{Fingerprint, combine_hashes, hash_unordered};
+use crate::machine::fingerprint::{Path, combine_hashes, hash_unordered};
 use crate::machine::typed::Context;
 
 /// Under a Byzantine protocol, checks hash a larger state at a limited rate, and otherwise compare only outputs. A faulty
@@ -29,11 +30,17 @@ const MAX_RECORDED_STATE_BYTES: u64 = 4 << 10;
 /// Each check searches a signed state up to this size for hash tables. A larger one waits for the next checkpoint.
 const MAX_SEARCHED_STATE_BYTES: u64 = 64 << 10;
 
+/// A state up to this size is hashed only if it can be saved, so that a corrected serialization passes the logged checks.
+/// The trial would hold up commands for too long in a larger state. Errors and guides quote this limit.
+const MAX_TRIAL_SAVE_BYTES: u64 = 4 << 20;
+
 const DATABASE_ADVICE: &str = "its database keeps those results, so correct the state machine, and replace the node \
     through `change_voters`";
 
 const DIVERGENCE_ADVICE: &str = "its data is intact, so restart it with a deterministic state machine that repeats \
-    the earlier results; a new rule or format needs a higher `StateMachine::VERSION` and a test of `Context::version`";
+    the earlier results; a new rule or format needs a higher `StateMachine::VERSION` and a test of `Context::version`; \
+    if you have only corrected the serialization, restart all nodes with an empty file `accept-replay` in their data \
+    directories";
 
 /// A node's own latest results, which it keeps across a restart.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -80,6 +87,14 @@ pub(super) struct Supervision {
     is_replaying: bool,
     /// The size of the state when it was last hashed, in bytes.
     state_bytes: u64,
+}
+
+/// The part of a check that concerns the state.
+struct StateHashes {
+    /// The approximate size of the state, if it has a fingerprint.
+    bytes: Option<u64>,
+    /// `None` if the state cannot be saved. Its serialization or conversion is then faulty, and so are its hashes.
+    fields: Option<BTreeMap<Path, u64>>,
 }
 
 impl UserMachine {
@@ -232,45 +247,56 @@ impl UserMachine {
         }
 
         self.agreement.state_hashed_at = log_time;
-        if let Some(fingerprint) = self.measure_state() {
-            self.agreement.state_bytes = fingerprint.bytes;
-            if fingerprint.bytes <= MAX_SEARCHED_STATE_BYTES {
+        let StateHashes { bytes, fields } = self.hash_state();
+        if let Some(bytes) = bytes {
+            self.agreement.state_bytes = bytes;
+            if bytes <= MAX_SEARCHED_STATE_BYTES {
                 self.reject_hash_tables();
             }
-            if is_byzantine {
-                hashes.common = combine_hashes(hashes.common, fingerprint.combined_hash());
-            } else {
-                hashes.fields = fingerprint.fields;
-            }
+        }
+        let Some(fields) = fields else { return hashes };
+        if !is_byzantine {
+            return Hashes { fields, ..hashes };
         }
 
-        if is_byzantine && scope == Scope::Format {
-            // A state that cannot be saved has an empty snapshot on all replicas. The next checkpoint reports that.
-            let snapshot = self.save_guarded(&OnceLock::new());
-            self.agreement.state_bytes = snapshot.len() as u64;
-            hashes.common = combine_hashes(hashes.common, hash_unordered(&snapshot));
+        hashes.fields.insert(Path::WHOLE_STATE, fields.into_values().fold(0, u64::wrapping_add));
+        if scope == Scope::Format {
+            let failure = OnceLock::new();
+            let snapshot = self.save_guarded(&failure);
+            if failure.get().is_none() {
+                self.agreement.state_bytes = snapshot.len() as u64;
+                hashes.fields.insert(Path::SNAPSHOT_FORMAT, hash_unordered(&snapshot));
+            }
         }
         hashes
     }
 
-    /// Returns the fingerprint, and notes the state's size.
-    fn measure_state(&mut self) -> Option<Fingerprint> {
-        self.agreement.version?;
-        let fingerprint = self.fingerprint();
-        if let Some(supervision) = &mut self.supervision {
-            supervision.state_bytes = fingerprint.as_ref().map_or(u64::MAX, |fingerprint| fingerprint.bytes);
+    /// Hashes the state, and notes its size.
+    fn hash_state(&mut self) -> StateHashes {
+        let hashes = match self.try_fingerprint() {
+            Ok(Some(fingerprint)) => {
+                // A faulty conversion must not keep the old binary from replaying the log, whatever the state's size.
+                let is_converted = self.state.as_ref().map(|state| state.version()) != self.version();
+                let needs_trial = is_converted || fingerprint.bytes <= MAX_TRIAL_SAVE_BYTES;
+                let fields = if needs_trial && !self.can_save() { None } else { Some(fingerprint.fields) };
+                StateHashes { bytes: Some(fingerprint.bytes), fields }
+            }
+            Ok(None) => StateHashes { bytes: None, fields: Some(BTreeMap::new()) },
+            Err(_) => StateHashes { bytes: None, fields: None },
+        };
+        if let Some(supervision) = &mut self.supervision
+            && self.agreement.version.is_some()
+        {
+            supervision.state_bytes = hashes.bytes.unwrap_or(u64::MAX);
         }
-        fingerprint
+        hashes
     }
 
     /// The results that no closed check covers.
     fn latest_results(&mut self, includes_state: bool) -> Hashes {
         let open_check_hash = self.agreement.check.as_ref().map_or(0, |check| check.local_hashes.common);
-        let fingerprint = if includes_state { self.measure_state() } else { None };
-        Hashes {
-            common: combine_hashes(open_check_hash, self.agreement.history),
-            fields: fingerprint.map(|fingerprint| fingerprint.fields).unwrap_or_default(),
-        }
+        let fields = if includes_state { self.hash_state().fields } else { None };
+        Hashes { common: combine_hashes(open_check_hash, self.agreement.history), fields: fields.unwrap_or_default() }
     }
 
     /// Compares the results with the record, once the replay has reached it. Call it between two entries.

@@ -18,6 +18,7 @@ use quorumscope_base::types::{LogIndex, WallTime};
 
 use super::erased::DynTransaction;
 use super::position::{AppliedEntry, PositionWriter, StoredState};
+use super::rehearsal::rehearse_expiries;
 use super::transaction::{InTransaction, Target};
 use super::{Rehearsal, StateChange, UserMachine, run_guarded, run_isolated};
 use crate::machine::RawStateMachine as _;
@@ -195,7 +196,8 @@ impl DiskMachine {
             result = self.in_transaction(action, Ending::RollBack, |_, transaction| {
                 Some(run_isolated(action, || {
                     transaction.activate(Some(old_version), &context)?;
-                    transaction.next_expiry().map(|_| 0)
+                    rehearse_expiries(transaction, &context)?;
+                    Ok(0)
                 }))
             });
         }
@@ -261,7 +263,11 @@ impl DiskMachine {
             self.sessions.machine().inspect_state("checking its version", |state| state.check_version(version))?;
             self.with_database_mut("installing a snapshot", |database| {
                 database.install(version, export)?;
-                if export.fill_buf()?.is_empty() { Ok(()) } else { Err("`install` has not read all its input".into()) }
+                if export.fill_buf()?.is_empty() {
+                    Ok(())
+                } else {
+                    Err("`install` must read its input to the end".into())
+                }
             })?;
         }
 

@@ -7,6 +7,7 @@ use quorumscope_base::types::WallTime;
 
 use super::disk::describe_database_error;
 use super::payload::{OutputError, encode_result, previous_formats_for};
+use super::rehearsal::rehearse_expiries;
 use crate::machine::encoding::{self, EncodingError};
 use crate::machine::fingerprint::Fingerprint;
 use crate::machine::typed::{
@@ -40,15 +41,14 @@ pub(super) trait DynTransaction: DynWriter {
 pub(super) trait DynStateMachine: DynWriter + Any + Send {
     fn version(&self) -> u32;
     fn check_version(&self, version: u32) -> Result<(), String>;
-    /// Like `activate`, with checks that nothing is lost and that the result can be saved. Returns a hash of it.
-    fn rehearse(&mut self, old_version: u32, context: &Context, is_signed: bool) -> Result<u64, String>;
-    /// An independent copy, or `None` if the state has a hand-written [`Snapshotter`].
-    fn copy(&self) -> Result<Option<Box<dyn DynStateMachine>>, String>;
+    /// Like `activate` on a copy, with checks that nothing is lost and that the result is usable. Returns a hash of it.
+    fn rehearse(&self, old_version: u32, context: &Context, is_signed: bool) -> Result<u64, String>;
     fn save(&self, version: u32) -> Result<Vec<u8>, String>;
     fn save_deterministic(&self, version: u32) -> Result<Option<Vec<u8>>, String>;
     /// Describes a collection without a fixed order. It ignores other errors, which a later command may repair.
     fn find_hash_table(&self) -> Option<String>;
     fn restore(&mut self, version: u32, snapshot: &[u8]) -> Result<(), String>;
+    /// `Ok(None)` if a hand-written [`Snapshotter`] has none.
     fn fingerprint(&self, version: u32) -> Result<Option<Fingerprint>, String>;
     fn freeze(&self) -> Option<Box<dyn DynStateMachine>>;
     /// Calls `work` within a transaction of a state on disk, which commits unless `work` fails.
@@ -121,31 +121,34 @@ impl<S: StateMachine> DynStateMachine for S {
         check_version::<S>(version)
     }
 
-    fn rehearse(&mut self, old_version: u32, context: &Context, is_signed: bool) -> Result<u64, String> {
-        if let Some(previous) = previous_formats_for::<S>(old_version)? {
-            previous.rehearse(self, context).map_err(|error| describe_activation_error(&error, context))?;
-        }
+    fn rehearse(&self, old_version: u32, context: &Context, is_signed: bool) -> Result<u64, String> {
+        let Some(previous) = previous_formats_for::<S>(old_version)? else { return Ok(0) };
+        let copy = previous.rehearse(self, context).map_err(|error| describe_activation_error(&error, context))?;
+        let Some(mut migrated) = copy else { return Ok(0) };
 
         let describe =
             |error| describe_activation_error(&format!("the migrated state cannot be saved: {error}").into(), context);
-        let is_saved = is_signed && Snapshotter::save_deterministic(self).map_err(describe)?.is_some();
+        let is_saved = is_signed && Snapshotter::save_deterministic(&migrated).map_err(describe)?.is_some();
         if !is_saved {
-            Snapshotter::save(self).map_err(describe)?;
+            Snapshotter::save(&migrated).map_err(describe)?;
         }
-        Ok(Snapshotter::fingerprint(self).map_or(0, |fingerprint| fingerprint.total_hash))
-    }
-
-    fn copy(&self) -> Result<Option<Box<dyn DynStateMachine>>, String> {
-        let copy = self.copy_by_serde().map_err(|error| describe_save_error(&error))?;
-        Ok(copy.map(|copy| Box::new(copy) as _))
+        let hash = Snapshotter::fingerprint(&migrated).map_or(0, |fingerprint| fingerprint.total_hash);
+        rehearse_expiries(&mut migrated, context)?;
+        Ok(hash)
     }
 
     fn save(&self, version: u32) -> Result<Vec<u8>, String> {
-        read_in_version(self, version, |state| state.save())?.map_err(|error| describe_save_error(&error))
+        let snapshot =
+            read_in_version(self, version, |state| state.save())?.map_err(|error| describe_save_error(&error))?;
+        check_old_snapshot(self, version, &snapshot)?;
+        Ok(snapshot)
     }
 
     fn save_deterministic(&self, version: u32) -> Result<Option<Vec<u8>>, String> {
-        read_in_version(self, version, |state| state.save_deterministic())?.map_err(|error| describe_save_error(&error))
+        let result = read_in_version(self, version, |state| state.save_deterministic())?;
+        let Some(snapshot) = result.map_err(|error| describe_save_error(&error))? else { return Ok(None) };
+        check_old_snapshot(self, version, &snapshot)?;
+        Ok(Some(snapshot))
     }
 
     fn find_hash_table(&self) -> Option<String> {
@@ -163,7 +166,10 @@ impl<S: StateMachine> DynStateMachine for S {
     }
 
     fn fingerprint(&self, version: u32) -> Result<Option<Fingerprint>, String> {
-        read_in_version(self, version, |state| state.fingerprint())
+        read_in_version(self, version, |state| match state.fingerprint() {
+            None if state.is_serde_type() => Err("the state's `Serialize` fails".into()),
+            fingerprint => Ok(fingerprint),
+        })?
     }
 
     fn freeze(&self) -> Option<Box<dyn DynStateMachine>> {
@@ -255,7 +261,16 @@ fn describe_activation_error(error: &SnapshotError, context: &Context) -> String
 }
 
 fn describe_save_error(error: &SnapshotError) -> String {
-    format!("the state cannot be saved: {error}; remove that value with a command, or correct its serialization")
+    format!(
+        "the state cannot be saved: {error}; remove that value with a command, or correct its serialization and restart, \
+         with an empty file `accept-replay` in the data directory if the state is over 4 MiB"
+    )
+}
+
+/// Fails if `version` is the previous one, and `snapshot` has lost some of `state`.
+fn check_old_snapshot<S: StateMachine>(state: &S, version: u32, snapshot: &[u8]) -> Result<(), String> {
+    let Some(previous) = previous_formats_for::<S>(version)? else { return Ok(()) };
+    previous.check_snapshot(state, snapshot).map_err(|error| format!("the state cannot be saved: {error}"))
 }
 
 /// Calls `read` with the state as `version` represents it.

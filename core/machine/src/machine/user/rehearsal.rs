@@ -1,11 +1,17 @@
 //! Tries a migration on the real state, without keeping its result.
 
-use quorumscope_base::types::{LogIndex, WallTime};
+use quorumscope_base::types::{LogIndex, TimeDelta, WallTime};
 
+use super::erased::DynWriter;
 use super::{UserMachine, run_isolated};
 use crate::machine::RawStateMachine as _;
-use crate::machine::session::Sessions;
 use crate::machine::typed::Context;
+
+/// A rehearsal runs at most this many expiries, because one may schedule the next.
+const MAX_REHEARSED_EXPIRIES: u32 = 64;
+
+/// A rehearsal runs no expiry beyond a year, because a distant time may stand for "never".
+const EXPIRY_HORIZON: TimeDelta = TimeDelta::from_secs(365 * 86_400);
 
 /// The outcome of a trial migration.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -19,10 +25,7 @@ pub struct Rehearsal {
 impl UserMachine {
     /// Migrates a copy of the state to this binary's version, and checks the result. Call it between two batches. `now`
     /// stands in for the log time, unless an activation is open.
-    ///
-    /// A state with a hand-written `Snapshotter` cannot be copied. It is saved, migrated and restored instead, and the
-    /// machine fails if that restore does.
-    pub fn rehearse(&mut self, now: WallTime) -> Rehearsal {
+    pub fn rehearse(&self, now: WallTime) -> Rehearsal {
         let result = match self.pending_migration(now) {
             Some((old_version, context)) => self.migrate_copy(old_version, &context),
             None => Ok(0),
@@ -53,27 +56,25 @@ impl UserMachine {
         Rehearsal { activation: self.agreement.activation.as_ref().map(|activation| activation.index), result }
     }
 
-    fn migrate_copy(&mut self, old_version: u32, context: &Context) -> Result<u64, String> {
-        let action = "rehearsing the migration";
-        let is_signed = self.is_signed;
-        let Some(state) = self.state.as_deref_mut() else { return Ok(0) };
-        if let Some(mut copy) = run_isolated(action, || state.copy())? {
-            return run_isolated(action, move || copy.rehearse(old_version, context, is_signed));
-        }
-
-        // This binary's own format does not depend on the conversion that is being tested.
-        let own_version = state.version();
-        let saved = run_isolated(action, || state.save(own_version))?;
-        let result = run_isolated(action, || state.rehearse(old_version, context, is_signed));
-        let must_reproduce_bytes = false;
-        self.restore_state(own_version, &saved, must_reproduce_bytes);
-        result
+    fn migrate_copy(&self, old_version: u32, context: &Context) -> Result<u64, String> {
+        let Some(state) = self.state.as_deref() else { return Ok(0) };
+        run_isolated("rehearsing the migration", || state.rehearse(old_version, context, self.is_signed))
     }
 }
 
-impl Sessions<UserMachine> {
-    /// See [`UserMachine::rehearse`].
-    pub fn rehearse(&mut self, now: WallTime) -> Rehearsal {
-        self.machine_mut().rehearse(now)
+/// Runs the first expiries of a migrated state. A node would run them without any command, once it cannot roll back.
+pub(super) fn rehearse_expiries(state: &mut dyn DynWriter, context: &Context) -> Result<(), String> {
+    let horizon = context.time + EXPIRY_HORIZON;
+    let mut context = *context;
+    let mut next_expiry = state.next_expiry()?;
+    for _ in 0..MAX_REHEARSED_EXPIRIES {
+        let Some(expiry) = next_expiry else { break };
+        if expiry > horizon {
+            break;
+        }
+        context.time = context.time.max(expiry);
+        state.expire(&context)?;
+        next_expiry = state.next_expiry()?;
     }
+    Ok(())
 }

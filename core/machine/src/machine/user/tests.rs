@@ -1,6 +1,7 @@
 //! Tests of the adapter for typed state machines.
 
 mod cluster;
+mod rehearsal;
 
 use std::collections::BTreeMap;
 use std::sync::atomic::AtomicUsize;

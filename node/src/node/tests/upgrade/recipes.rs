@@ -150,7 +150,7 @@ async fn field_is_removed() {
     impl_version!(2 for Queue {
         fn previous() -> Option<Previous<Self>> {
             let to_old = |queue: &Self| v1::Queue { jobs: queue.jobs.clone(), done: queue.done.clone() };
-            Some(Previous::converting(to_old).on_activation(|queue, _| queue.done.clear()).removing_records())
+            Some(Previous::converting(to_old).on_activation(|queue, _| queue.done.clear()).removing_records(&[".done"]))
         }
 
         fn apply(&mut self, job: u64, context: &Context) {

@@ -1,12 +1,15 @@
 //! A faulty migration leaves the cluster serving on the old version, and the old binary able to start.
 
+use std::sync::{Arc, Mutex};
+
 use futures_util::future::join_all;
 use serde::{Deserialize, Serialize};
 
 use crate::ProtocolKind::{self, Pbft, Raft};
 use crate::node::tests::{cluster_size, impl_queue_machine, start_confirmed_cluster, wait_for_status};
 use crate::testing::TestCluster;
-use crate::{Context, Node, Previous, Rejection, RequestError, SnapshotError, Snapshotter, StateMachine, encoding};
+use crate::{Context, Fingerprint, Node, Previous, Rejection, RequestError, SnapshotError, Snapshotter};
+use crate::{StateMachine, encoding};
 
 #[derive(Default, Serialize, Deserialize)]
 struct Old {
@@ -29,6 +32,7 @@ const PANICS_AT_ZERO: u8 = 0;
 const FAILS: u8 = 1;
 const CONVERSION_DROPS: u8 = 2;
 const MIGRATION_DROPS: u8 = 3;
+const TO_OLD_FORGETS: u8 = 4;
 
 #[derive(Default, Serialize, Deserialize)]
 struct New<const FAULT: u8> {
@@ -46,14 +50,12 @@ impl<const FAULT: u8> StateMachine for New<FAULT> {
         let previous = Previous::converting(|queue: &Self| Old { jobs: queue.pending.clone() });
         Some(match FAULT {
             PANICS_AT_ZERO => previous.on_activation(|queue, _| assert!(!queue.pending.contains(&0), "job 0")),
-            FAILS => previous.restore_with(|queue, snapshot| {
-                *queue = encoding::decode(snapshot)?;
-                if queue.pending.is_empty() { Ok(()) } else { Err("a bug".into()) }
+            FAILS => previous.restore_with(|snapshot| {
+                let queue: Self = encoding::decode(snapshot)?;
+                if queue.pending.is_empty() { Ok(queue) } else { Err("a bug".into()) }
             }),
-            CONVERSION_DROPS => previous.restore_with(|queue, _| {
-                queue.pending.clear();
-                Ok(())
-            }),
+            CONVERSION_DROPS => previous.restore_with(|_| Ok(Self::default())),
+            TO_OLD_FORGETS => Previous::converting(|_| Old::default()),
             _ => previous.on_activation(|queue, _| queue.pending.truncate(1)),
         })
     }
@@ -121,7 +123,7 @@ async fn start_with_two_jobs(protocol: ProtocolKind) -> TestCluster<Old> {
 async fn faulty_conversion_keeps_old_version() {
     for protocol in [Raft, Pbft] {
         assert_stays_on_old_version::<New<FAILS>>(protocol, "a bug").await;
-        assert_stays_on_old_version::<New<CONVERSION_DROPS>>(protocol, "does not reproduce").await;
+        assert_stays_on_old_version::<New<CONVERSION_DROPS>>(protocol, "`.pending` does not survive").await;
     }
 }
 
@@ -194,52 +196,107 @@ async fn manual_activation_tests_current_state() {
     }
 }
 
-/// A state with a hand-written `Snapshotter` cannot be copied, so the node restores it after the rehearsal.
+/// The state is empty during the first rehearsals, so the conversion loses nothing until all nodes run it.
 #[tokio::test]
-async fn rehearsal_in_place_leaves_no_trace() {
-    #[derive(Default)]
-    struct HandWritten(Old);
-
-    impl Snapshotter for HandWritten {
-        fn save(&self) -> Result<Vec<u8>, SnapshotError> {
-            self.0.save()
+async fn forgetful_conversion_loses_no_command() {
+    for protocol in [Raft, Pbft] {
+        let mut cluster = start_confirmed_cluster(protocol, Old::default).await;
+        for index in 0..cluster_size(protocol).into() {
+            cluster.config_mut(index).node.manual_activation = true;
         }
-
-        fn restore(&mut self, snapshot: &[u8]) -> Result<(), SnapshotError> {
-            self.0.restore(snapshot)
+        let nodes = upgrade_all::<New<TO_OLD_FORGETS>>(&mut cluster, protocol).await;
+        wait_for_status(&nodes[0], |status| status.ready_version == Some(2)).await;
+        nodes[0].propose(7).await.unwrap();
+        if protocol.is_byzantine() {
+            assert_eq!(nodes[1].activate_version().await, Ok(false));
+        } else {
+            let error = nodes[0].take_snapshot().await.unwrap_err().to_string();
+            assert!(error.contains("`.pending` does not survive"), "{error}");
         }
+        nodes[0].activate_version().await.unwrap_err();
+        assert_eq!(nodes[0].read(|queue| queue.pending.clone()).await, Ok(vec![7]));
+        roll_back(&mut cluster, nodes, 1).await;
+    }
+}
+
+// The values of `LACKS`.
+const NOTHING: u8 = 0;
+const NEW_EMPTY: u8 = 1;
+const FINGERPRINT: u8 = 2;
+
+/// Its migration panics at job 0 while it holds the lock, and drops job 9.
+#[derive(Clone, Default)]
+struct Shared<const LACKS: u8>(Arc<Mutex<Old>>);
+
+impl<const LACKS: u8> Snapshotter for Shared<LACKS> {
+    fn save(&self) -> Result<Vec<u8>, SnapshotError> {
+        self.0.lock().unwrap().save()
     }
 
-    impl StateMachine for HandWritten {
-        type Command = u64;
-        type Output = usize;
-
-        const VERSION: u32 = 2;
-
-        fn previous() -> Option<Previous<Self>> {
-            Some(Previous::<Self>::same_formats().on_activation(|queue, _| {
-                for job in &mut queue.0.jobs {
-                    *job = 60 / *job + 1;
-                }
-            }))
-        }
-
-        fn apply(&mut self, job: u64, context: &Context) -> usize {
-            self.0.apply(job, context)
-        }
-
-        fn name() -> &'static str {
-            "Queue"
-        }
+    fn restore(&mut self, snapshot: &[u8]) -> Result<(), SnapshotError> {
+        self.0.lock().unwrap().restore(snapshot)
     }
 
+    fn fingerprint(&self) -> Option<Fingerprint> {
+        if LACKS == FINGERPRINT { None } else { self.0.lock().unwrap().fingerprint() }
+    }
+
+    fn new_empty() -> Option<Self> {
+        if LACKS == NEW_EMPTY { None } else { Some(Self::default()) }
+    }
+}
+
+impl<const LACKS: u8> StateMachine for Shared<LACKS> {
+    type Command = u64;
+    type Output = usize;
+
+    const VERSION: u32 = 2;
+
+    fn previous() -> Option<Previous<Self>> {
+        Some(Previous::<Self>::same_formats().on_activation(|shared, _| {
+            let mut queue = shared.0.lock().unwrap();
+            queue.jobs.retain(|job| *job != 9);
+            for job in &mut queue.jobs {
+                *job = 60 / *job + 1;
+            }
+        }))
+    }
+
+    fn apply(&mut self, job: u64, context: &Context) -> usize {
+        self.0.lock().unwrap().apply(job, context)
+    }
+
+    fn name() -> &'static str {
+        "Queue"
+    }
+}
+
+#[tokio::test]
+async fn panicking_migration_spares_shared_state() {
+    for protocol in [Raft, Pbft] {
+        assert_stays_on_old_version::<Shared<NOTHING>>(protocol, "divide by zero").await;
+    }
+}
+
+/// The factory returns a clone of the program's own handle, so it yields no independent instance.
+#[tokio::test]
+async fn shared_state_is_migrated_after_repair() {
     let mut cluster = TestCluster::start(Raft, 1, Old::default).await.unwrap();
-    for job in [5, 0] {
+    for job in [5, 9] {
         cluster.node(0).propose(job).await.unwrap();
     }
-    let node = cluster.restart_as(0, HandWritten::default).await.unwrap();
-    assert_eq!(node.read(|queue| queue.0.jobs.clone()).await, Ok(vec![5, 0]));
-    node.propose(0).await.unwrap();
+    let shared = Shared::<NOTHING>::default();
+    let node = cluster.restart_as(0, || shared.clone()).await.unwrap();
+    let status = wait_for_status(&node, |status| status.upgrade_error.is_some()).await;
+    assert!(status.upgrade_error.unwrap().contains("leaves 1 of the 2 records at `.jobs`"));
+    assert_eq!(shared.0.lock().unwrap().jobs, [5, 9]);
+    node.propose(9).await.unwrap();
     wait_for_status(&node, |status| status.version == Some(2)).await;
-    assert_eq!(node.read(|queue| queue.0.jobs.clone()).await, Ok(vec![13]));
+    assert_eq!(shared.0.lock().unwrap().jobs, [13]);
+}
+
+#[tokio::test]
+async fn unverifiable_migration_names_missing_method() {
+    assert_stays_on_old_version::<Shared<NEW_EMPTY>>(Raft, "implement `Snapshotter::new_empty`").await;
+    assert_stays_on_old_version::<Shared<FINGERPRINT>>(Raft, "implement `Snapshotter::fingerprint`").await;
 }

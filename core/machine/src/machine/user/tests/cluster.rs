@@ -338,10 +338,9 @@ fn large_byzantine_state_is_compared_at_limited_rate() {
 
     // No time passes between these requests, so only the first one is worth the cost.
     for should_hash in [true, false] {
-        let history = cluster.machine(0).agreement().history;
         cluster.append(BYZANTINE_NODE, Control::Check { scope: Scope::State, from: LogIndex(u64::MAX) }.encode());
         let check = cluster.machine(0).agreement().check.clone().unwrap();
-        assert_eq!(check.local_hashes.common != history, should_hash);
+        assert_eq!(!check.local_hashes.fields.is_empty(), should_hash);
         for from in 0..3 {
             let report = Control::Report { check: check.index, hashes: Some(check.local_hashes.clone()) };
             cluster.append(from, report.encode());
