@@ -4,7 +4,7 @@
 //! the same view for the same records. It contains no layout information. See `timeline` for seeking and stepping back.
 
 use litemap::LiteMap;
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use quorumscope_core::entry::Entry;
@@ -48,7 +48,7 @@ pub struct View {
     /// The state of each client.
     pub clients: LiteMap<ClientId, ClientView>,
     /// Messages in flight, keyed by the id of the send record and the copy number (0 for the original).
-    pub messages: LiteMap<(RecordId, u32), MessageView>,
+    pub messages: BTreeMap<(RecordId, u32), MessageView>,
     /// The cut links, as directed `(from, to)` pairs.
     pub cut: BTreeSet<(Endpoint, Endpoint)>,
     /// The nodes that the cluster has convicted, as reported by the first honest node to apply each conviction.
@@ -364,11 +364,16 @@ pub enum Content {
 /// The state of one client.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ClientView {
-    /// The client's operations, oldest first.
-    pub operations: Vec<OperationView>,
+    /// The client's operations, oldest first. Copies of a view share those that have not changed.
+    pub operations: Vec<Arc<OperationView>>,
 }
 
 impl ClientView {
+    /// The operation with this number, if the view still holds it.
+    pub(crate) fn operation_mut(&mut self, number: RequestNumber) -> Option<&mut OperationView> {
+        self.operations.iter_mut().rfind(|operation| operation.number == number).map(Arc::make_mut)
+    }
+
     /// The latest operation, unless it has only opened a session and is complete.
     #[must_use]
     pub fn latest_request(&self) -> Option<&OperationView> {

@@ -86,10 +86,13 @@ test("saving a trace survives wasm memory growth", async ({ lab, page }) => {
 
 /** Runs in the page. Delays reading the file `slow.qs-trace` until `window.release()`. */
 function holdSlowFile() {
-  const read = Blob.prototype.text;
-  Blob.prototype.text = async function () {
-    if (this.name === "slow.qs-trace") await new Promise((resolve) => (window.release = resolve));
-    return read.call(this);
+  const slice = Blob.prototype.slice;
+  Blob.prototype.slice = function (...range) {
+    const piece = slice.apply(this, range);
+    if (this.name !== "slow.qs-trace") return piece;
+    // Only the first piece is delayed.
+    const released = range[0] === 0 ? new Promise((resolve) => (window.release = resolve)) : Promise.resolve();
+    return { arrayBuffer: () => released.then(() => piece.arrayBuffer()) };
   };
 }
 

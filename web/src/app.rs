@@ -13,6 +13,7 @@ use crate::model::editor::EditAction;
 use crate::model::editor::logs::LogEdit;
 use crate::model::selection::{Selection, Sheet, Views};
 use crate::model::stepper::Tab;
+use crate::model::trace::Trace;
 use crate::model::{Action, Effect, Model, Notice, Screen};
 use crate::parts::click_handler;
 use crate::parts::forms::{ChecksProps, ClientsProps, checks, clients};
@@ -24,7 +25,6 @@ use crate::scene::layout::Size;
 use crate::scene::motion::Pace;
 use crate::scene::viewport::Viewport;
 use crate::shared::Shared;
-use crate::source::file::Trace;
 use crate::source::{Response, Source, live, worker};
 use crate::words::{notice, regions};
 

@@ -5,6 +5,7 @@
 
 mod app;
 mod document;
+mod heap;
 mod home;
 mod js;
 mod keys;
@@ -18,11 +19,6 @@ mod source;
 mod words;
 
 use quorumscope_figure::{lessons, scenarios};
-
-/// Faster and smaller than the default allocator.
-#[cfg(target_family = "wasm")]
-#[global_allocator]
-static ALLOCATOR: talc::wasm::WasmDynamicTalc = talc::wasm::new_wasm_dynamic_allocator();
 
 fn main() {}
 

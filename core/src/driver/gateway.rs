@@ -458,6 +458,16 @@ impl Gateway {
         std::mem::take(&mut self.proposals)
     }
 
+    /// The number of requests that [`Self::take_proposals`] has yet to return.
+    pub fn unsubmitted_count(&self) -> usize {
+        self.backlog.len() + self.proposals.len()
+    }
+
+    /// The number of submitted requests without a response.
+    pub fn in_flight_count(&self) -> usize {
+        self.pending_requests.len().saturating_sub(self.proposals.len())
+    }
+
     /// Whether a local caller is waiting for this request.
     pub fn has_caller(&self, name: RequestName) -> bool {
         self.pending_requests.get(&name).is_some_and(|pending| !matches!(pending.request, PendingRequest::Extension))

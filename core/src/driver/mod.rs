@@ -6,18 +6,19 @@
 //!    [`DiskPressure::poll`] and [`Driver::sweep`] every [`SWEEP_INTERVAL`].
 //! 2. Call [`Driver::submit`], and carry out each [`Driver::next_output`].
 //! 3. Pass the replica's responses to [`Driver::on_response`], call [`Driver::end_turn`], and carry out the outputs.
-//!    Begin another turn at once if [`Driver::has_unsubmitted`].
+//!    Begin another turn at once if [`Driver::has_unsubmitted`], and otherwise by [`Driver::next_deadline`].
 //!
 //! `submit` admits requests, and `gateway` holds them until their outcome is known. `forward` connects a follower's
 //! gateway to the leader. `progress` decides readiness, from `tracker`, `reports` and `watchdog`. `availability` guards
 //! membership changes, and `goal` plans them. `reclaim` reacts to `disk_pressure`, and `backpressure` to the state
 //! machine's `load`.
-//! `pacing` limits the log that is retained for a lagging peer.
+//! `pacing` limits the log that is retained for a lagging peer, and `batching` fills the bundles of a busy PBFT node.
 //!
 //! A wasm module contains the driver only if it calls the laboratory's `sim::link_driver`.
 
 mod availability;
 mod backpressure;
+mod batching;
 mod disk_pressure;
 mod forward;
 mod gateway;
@@ -69,6 +70,8 @@ pub struct Driver {
     backpressure: backpressure::BackpressureState,
     /// When a membership change was first checked, and the commit index at that time.
     change_target: Option<(MonoTime, LogIndex)>,
+    /// When the driver last submitted proposals.
+    last_submission: MonoTime,
     /// The leader at the end of the last turn.
     leader: Option<NodeId>,
     /// The error for all requests, once the replica has stopped.
@@ -93,6 +96,7 @@ impl Driver {
             pacer: None,
             backpressure: Default::default(),
             change_target: None,
+            last_submission: MonoTime(0),
             leader: None,
             stop_error: None,
             outputs: VecDeque::new(),

@@ -51,7 +51,13 @@ impl Driver {
             self.outputs.push_back(Output::Read(reads));
         }
         self.update_window(cx);
+        if self.next_deadline().is_some_and(|deadline| cx.now < deadline) {
+            return;
+        }
         let mut proposals = self.gateway.take_proposals(cx.now, &|request| cx.host.is_abandoned(request));
+        if !proposals.is_empty() {
+            self.last_submission = cx.now;
+        }
         if self.is_byzantine() {
             // Backups forward bundles to the primary themselves. But any HotStuff replica may lead next, and a replica
             // that has started a view change alone forwards nothing, while the others still have a primary.
@@ -84,7 +90,7 @@ impl Driver {
     /// Whether [`Self::submit`] would output a proposal.
     #[must_use]
     pub fn has_unsubmitted(&self) -> bool {
-        self.gateway.has_unsubmitted()
+        self.gateway.has_unsubmitted() && self.next_deadline().is_none()
     }
 
     /// Whether the response with this name is for a local caller or a follower, and not for the extension.

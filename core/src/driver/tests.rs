@@ -214,3 +214,54 @@ fn bundles_are_split_by_size() {
     }
     assert_eq!(lengths, [1, 2, 1]);
 }
+
+/// Passes `count` requests to the driver, and returns the proposals that it then submits.
+fn submit_requests(leader: &Leader, driver: &mut Driver, count: usize) -> Vec<crate::entry::Proposal> {
+    for _ in 0..count {
+        let id = RequestId(driver.pending() as u64);
+        driver.on_request(&leader.context(), &leader.pressure, id, Request::Submit(Command::new(Bytes::new())));
+    }
+    driver.submit(&leader.context());
+    let mut submitted = Vec::new();
+    while let Some(output) = driver.next_output() {
+        if let Output::Sign { proposals, .. } | Output::Propose(proposals) = output {
+            submitted.extend(proposals);
+        }
+    }
+    submitted
+}
+
+#[test]
+fn busy_pbft_node_holds_requests_until_round_ends() {
+    let (leader, mut driver) = leader_and_driver(ProtocolFamily::Pbft, &[10, 10, 10]);
+    let mut in_flight = Vec::new();
+    for _ in 0..batching::MIN_IN_FLIGHT {
+        in_flight.extend(submit_requests(&leader, &mut driver, 1));
+    }
+    assert_eq!(in_flight.len(), batching::MIN_IN_FLIGHT);
+    assert!(submit_requests(&leader, &mut driver, 3).is_empty());
+    assert!(!driver.has_unsubmitted(), "the host would spin");
+
+    for proposal in in_flight {
+        let outcome = crate::protocol::Outcome::Applied { index: LogIndex(11), result: Bytes::new() };
+        driver.on_response(&leader.context(), (proposal.client, proposal.number), outcome);
+    }
+    assert!(driver.has_unsubmitted());
+    assert_eq!(submit_requests(&leader, &mut driver, 0).len(), 3);
+}
+
+#[test]
+fn hold_ends_at_deadline_or_with_full_bundle() {
+    let (mut leader, mut driver) = leader_and_driver(ProtocolFamily::Pbft, &[10, 10, 10]);
+    submit_requests(&leader, &mut driver, batching::MIN_IN_FLIGHT);
+    assert!(submit_requests(&leader, &mut driver, 1).is_empty());
+    leader.now = driver.next_deadline().unwrap();
+    assert_eq!(leader.now, MonoTime(0) + batching::MAX_HOLD);
+    assert_eq!(submit_requests(&leader, &mut driver, 0).len(), 1);
+    assert_eq!(driver.next_deadline(), None);
+    assert_eq!(submit_requests(&leader, &mut driver, batching::FULL_BUNDLE).len(), batching::FULL_BUNDLE);
+
+    let (leader, mut driver) = leader_and_driver(ProtocolFamily::Raft, &[10, 10]);
+    submit_requests(&leader, &mut driver, batching::MIN_IN_FLIGHT);
+    assert_eq!(submit_requests(&leader, &mut driver, 1).len(), 1);
+}

@@ -3,10 +3,11 @@
 use quorumscope_core::entry::Entry;
 use quorumscope_core::protocols::{hotstuff, pbft};
 use quorumscope_core::record::{AnyMessage, Body};
-use quorumscope_core::types::{LogIndex, NodeId, TimeDelta};
+use quorumscope_core::types::{LogIndex, NodeId, Time, TimeDelta};
 
 use super::{Attack, ClientAttack};
 use crate::check::linearizable::{self, Verdict};
+use crate::keys::Scheme;
 use crate::scenario::profile::{Profile, SHORTEST_RUN, generate};
 use crate::scenario::{ProtocolName, Run, Scenario, is_kind};
 use crate::view::{Content, View};
@@ -27,7 +28,7 @@ const OPERATIONS: u64 = 16;
 /// A scenario with one honest client, followed by `extra_toml`.
 fn scenario_toml(protocol: &str, extra_toml: &str) -> String {
     format!(
-        "protocol = '{protocol}'\nnodes = 4\nsigner = 'cheap'\nuntil = '30s'\nnetwork.latency = '5ms'\n\
+        "protocol = '{protocol}'\nnodes = 4\nuntil = '30s'\nnetwork.latency = '5ms'\n\
          [[client]]\noperations = {OPERATIONS}\nthink = '20ms'\n{extra_toml}\n"
     )
 }
@@ -91,6 +92,33 @@ fn mutated_messages_pass_signature_verification() {
             assert_eq!(run.simulation().coverage().forged, 0, "{protocol} {node}");
         }
     }
+}
+
+/// Ed25519 signatures that the run has made itself are not verified, which must not let a forgery pass.
+#[test]
+fn both_signers_reject_the_same_forgeries() {
+    let forging_attacks = [Attack::OtherCluster, Attack::Corrupt, Attack::Forge, Attack::ForgeRival];
+    let mut rejecting_attacks = std::collections::BTreeSet::new();
+    for protocol in ["pbft", "hotstuff", "hybrid"] {
+        for attack in Attack::ALL {
+            // The crash forces a change of leader, in which certificates are forged.
+            let crash = "[[step]]\nat = '300ms'\ncrash = 'n1'\n[[step]]\nat = '2s'\nrestart = 'n1'";
+            let toml = scenario_toml(protocol, &(attack_step("'n2'", attack.name()) + crash));
+            let Ok(scenario) = Scenario::from_toml(&toml) else { continue };
+            let rejected_count = |signer| {
+                let mut run = Run::new(&Scenario { signer, ..scenario.clone() }).expect("valid scenario");
+                run.run_until(Time(2_500_000));
+                assert_eq!((run.error(), run.simulation().violations()), (None, &[][..]), "{protocol} {attack:?}");
+                run.simulation().coverage().forged
+            };
+            let expected = rejected_count(Scheme::Cheap);
+            if expected > 0 {
+                assert_eq!(rejected_count(Scheme::Real), expected, "{protocol} {attack:?}");
+                rejecting_attacks.insert(attack.name());
+            }
+        }
+    }
+    assert!(forging_attacks.iter().all(|attack| rejecting_attacks.contains(attack.name())), "{rejecting_attacks:?}");
 }
 
 #[test]

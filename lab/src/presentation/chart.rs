@@ -205,6 +205,7 @@ impl Charts {
         let window_moved = self.searched_range != Some((first, last));
         if window_moved {
             self.searched_range = Some((first, last));
+            timeline.keep_decoded(first..last);
             self.rounds = sort::collect_rounds(timeline, first..last);
             self.drafts = sort::draft_charts(&self.rounds);
         }
@@ -296,7 +297,7 @@ fn round_title(round: &Round, timeline: &Timeline) -> String {
     let name = short_round_title(round, timeline.names());
     let operation =
         round.messages_in(ColumnKind::Request).find_map(|message| match &timeline.record(message.position)?.body {
-            Body::RequestSent { operation, .. } => Some(operation),
+            Body::RequestSent { operation, .. } => Some(Arc::clone(operation)),
             _ => None,
         });
     match (operation, round.requests.len()) {

@@ -8,6 +8,7 @@ use quorumscope_core::replica::epoch;
 use quorumscope_core::sim::lowest_changed_index;
 use std::sync::Arc;
 
+use quorumscope_core::entry::Entry;
 use quorumscope_core::event::Event;
 use quorumscope_core::record::{
     AnyHard, Body, ConditionKind, EarlyAckOutcome, Endpoint, Names, NodeState, NodeStatus, Record, Verdict, Zone,
@@ -194,8 +195,13 @@ impl View {
             if let Body::AppliedThrough { through, state } = record.body {
                 self.note_applied_state(id, through, state);
             }
+            let entries = match &record.body {
+                Body::WriteBegan(write) => self.share_entries(&mut write.append.shared()),
+                Body::NodeState(state) => self.share_entries(&mut state.log.iter().cloned()),
+                _ => Vec::new(),
+            };
             if let Some(node) = self.nodes.get_mut(&id) {
-                node.fold(record);
+                node.fold(record, entries);
             }
             if let Body::NodeState(state) = &record.body
                 && let Some(meta) = &state.snapshot
@@ -211,6 +217,15 @@ impl View {
         {
             self.begin_epoch(record.node, proof.epoch, &proof.members.voters);
         }
+    }
+
+    /// Replaces each entry by an equal one that a log already holds, so that all logs and keyframes share one copy.
+    fn share_entries(&self, entries: &mut dyn Iterator<Item = Arc<Entry>>) -> Vec<Arc<Entry>> {
+        let share = |entry: Arc<Entry>| {
+            let mut known_entries = self.nodes.values().filter_map(|node| node.entry(entry.index));
+            known_entries.find(|known| **known == entry).cloned().unwrap_or(entry)
+        };
+        entries.map(share).collect()
     }
 
     /// Adopts a newer epoch, unless a Byzantine node reports it.
@@ -251,7 +266,7 @@ impl View {
 
     /// A client's operation, if the view still holds it.
     pub(super) fn operation_mut(&mut self, client: ClientId, number: RequestNumber) -> Option<&mut OperationView> {
-        self.client_mut(client)?.operations.iter_mut().rfind(|operation| operation.number == number)
+        self.client_mut(client)?.operation_mut(number)
     }
 
     /// Adds a client request or response to the messages in flight, keyed by its record's ID.
@@ -265,12 +280,7 @@ impl View {
 
     /// The copies of a message that are in flight, with their numbers.
     pub(super) fn copies_in_flight(&self, message: RecordId) -> impl Iterator<Item = (u32, &MessageView)> {
-        // The copies are adjacent in the sorted map. They start here even if the original is gone.
-        let (Ok(first_index) | Err(first_index)) = self.messages.find_index(&(message, 0));
-        (first_index..)
-            .map_while(|index| self.messages.get_indexed(index))
-            .take_while(move |((id, _), _)| *id == message)
-            .map(|((_, copy), view)| (*copy, view))
+        self.messages.range((message, 0)..=(message, u32::MAX)).map(|((_, copy), view)| (*copy, view))
     }
 
     /// The key of the copy of `message` to which a command or a record refers at `now`; `None` if none is in flight.
@@ -335,7 +345,8 @@ impl View {
 }
 
 impl NodeView {
-    fn fold(&mut self, record: &Record) {
+    /// `entries` replace the equal log entries in the record.
+    fn fold(&mut self, record: &Record, entries: Vec<Arc<Entry>>) {
         match &record.body {
             Body::Started { incarnation, mono, rate_ppm, new_disk } => {
                 self.liveness = Liveness::Up;
@@ -352,7 +363,7 @@ impl NodeView {
             }
             Body::BecameByzantine { .. } => self.is_byzantine = true,
             Body::WriteBegan(write) => {
-                self.begin_write(write);
+                self.begin_write(Write { append: entries.into_iter().collect(), ..write.clone() });
                 if self.writing_since.is_none() && !self.writing.is_empty() {
                     self.writing_since = Some(record.at);
                 }
@@ -364,7 +375,7 @@ impl NodeView {
             Body::AppliedThrough { through, state } => self.state = Some((*through, *state)),
             Body::Status(change) => change.apply_to(&mut self.status),
             Body::Halted { .. } => self.liveness = Liveness::Halted,
-            Body::NodeState(state) => self.resynchronize(state),
+            Body::NodeState(state) => self.resynchronize(state, entries),
             Body::Crashed { survived } => self.crash(*survived),
             Body::ConditionChanged { kind: ConditionKind::DiskLatency(speed), .. } => self.disk = *speed,
             Body::Paused => self.liveness = Liveness::Paused,
@@ -374,18 +385,18 @@ impl NodeView {
         }
     }
 
-    fn begin_write(&mut self, write: &Write<AnyHard>) {
+    fn begin_write(&mut self, write: Write<AnyHard>) {
         if self.writing.len() >= MAX_ITEMS {
             return;
         }
-        if apply_to_log(&mut self.base, &mut self.log, write).is_err() {
+        if apply_to_log(&mut self.base, &mut self.log, &write).is_err() {
             return;
         }
         if let Some(snapshot) = &write.snapshot {
             self.snapshot = Some(snapshot.meta.clone());
         }
         merge_hard_state(&mut self.hard, write.hard.clone());
-        self.writing.push_back(write.clone());
+        self.writing.push_back(write);
         self.update_durable_index();
     }
 
@@ -429,7 +440,7 @@ impl NodeView {
         self.liveness = Liveness::Crashed;
     }
 
-    fn resynchronize(&mut self, state: &NodeState) {
+    fn resynchronize(&mut self, state: &NodeState, log: Vec<Arc<Entry>>) {
         if !state.up {
             self.role_at_crash = self.last_role();
             self.commit_at_crash =
@@ -448,11 +459,11 @@ impl NodeView {
 
         // Keep the log up to its first gap.
         self.log.clear();
-        for (previous_index, entry) in (self.base.index.0..).zip(&state.log) {
+        for (previous_index, entry) in (self.base.index.0..).zip(log) {
             if entry.index != LogIndex(previous_index + 1) {
                 break;
             }
-            self.log.push(Arc::clone(entry));
+            self.log.push(entry);
         }
         self.stored.clone_from(&self.log);
 

@@ -130,7 +130,7 @@ impl Timeline {
         let last = self.position_at(to);
         let mut fold = WindowFold::new(self.view_at(first).clone(), from);
         for record in (first..last).filter_map(|position| self.record(position)) {
-            fold.observe(record);
+            fold.observe(&record);
         }
 
         // Include phases that began before the window.

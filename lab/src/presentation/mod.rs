@@ -32,8 +32,6 @@ pub mod summary;
 mod tabs;
 pub mod timeline;
 #[cfg(test)]
-mod timeline_tests;
-#[cfg(test)]
 mod unconfirmed_tests;
 pub mod view_model;
 pub mod voters;

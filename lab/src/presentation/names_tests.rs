@@ -128,7 +128,7 @@ fn check_step(timeline: &mut Timeline, position: u64, scenario: &Scenario) {
     check(Vec::from_iter(step.rules.iter().map(|row| &row.values)));
     check(Vec::from_iter(step.variables.iter().map(|variable| (&variable.name, &variable.before, &variable.after))));
     for rule in &scenario.rules_off {
-        check(timeline.record(position).and_then(|record| reasons::describe_waived_rule(timeline, record, *rule)));
+        check(timeline.record(position).and_then(|record| reasons::describe_waived_rule(timeline, &record, *rule)));
     }
 }
 

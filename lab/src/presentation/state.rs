@@ -15,7 +15,7 @@ use crate::sim::MachineSetup;
 use crate::view::View;
 
 /// The longest log that is replayed for display. A longer replay would take more than one animation frame.
-pub(super) const MAX_REPLAYED_INDEX: LogIndex = LogIndex(5_000);
+pub const MAX_REPLAYED_INDEX: LogIndex = LogIndex(5_000);
 
 /// A node's applied index and its state at that index, as name-value pairs; `None` if the state cannot be rebuilt,
 /// as with an application's state machine. `lookup_entry` looks up full committed entries that are missing from the

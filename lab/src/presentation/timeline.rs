@@ -1,33 +1,50 @@
 //! The timeline, which supports seeking within a recorded run.
 //!
 //! A timeline holds records and periodic copies of the whole view (keyframes). The view at any position is computed by
-//! folding records onto the previous keyframe. Memory is bounded: beyond [`MAX_RECORDS`] the oldest segment is dropped,
-//! and the remainder starts with a gap that counts the missing records.
+//! folding records onto the previous keyframe. A [compressed](Timeline::compressed) timeline holds only its newest
+//! records as they are, and the others in an `archive`. Memory is bounded: beyond [`MAX_RECORDS`] the oldest segment is
+//! dropped, and the remainder starts with a gap that counts the missing records.
 //!
 //! Positions count from the oldest retained record: the view at position `p` has the first `p` records folded. Read
 //! `explanation` next.
 
-use std::collections::{BTreeMap, VecDeque};
+mod archive;
+mod reader;
+#[cfg(test)]
+mod tests;
+
+use core::ops::Range;
+use std::collections::VecDeque;
+use std::sync::Arc;
 
 use quorumscope_core::event::Event;
 use quorumscope_core::record::{Body, Detail, Names, Record, Role};
 use quorumscope_core::replica::epoch;
-use quorumscope_core::types::{NodeId, RecordId, Term, Time};
+use quorumscope_core::types::{LogIndex, NodeId, RecordId, Term, Time};
+use strum::EnumCount;
+
+use archive::{Archive, BLOCK_RECORDS, CompressedBlocks, Key};
+pub use reader::Reader;
 
 use super::describe::{Description, Succession};
 use super::record::is_restatement;
 use crate::protocols::ProtocolName;
 use crate::view::{Liveness, View};
 
-/// The maximum number of retained records. A record takes about 200 bytes, plus its message, and
-/// about 100 bytes for each evaluation.
-pub const MAX_RECORDS: usize = 1_000_000;
+/// The maximum number of retained records. A compressed record takes about 50 bytes with its share of the keyframes.
+pub const MAX_RECORDS: u64 = 4_000_000;
 
 /// The number of records dropped at once when there are too many.
-const SEGMENT_RECORDS: usize = 65_536;
+const SEGMENT_RECORDS: usize = 262_144;
+
+/// The number of newest records that are never compressed.
+const RECENT_RECORDS: usize = 512;
 
 /// The minimum number of records between two keyframes.
 const MIN_KEYFRAME_SPACING: usize = 256;
+
+/// The same for a compressed timeline, whose keyframes would otherwise take more memory than its records.
+const MIN_COMPRESSED_KEYFRAME_SPACING: usize = 4_096;
 
 /// Keyframes are at least `clone_cost(view) / CLONE_COST_PER_RECORD` records apart, which amortizes the cost of cloning
 /// a view.
@@ -36,17 +53,17 @@ const CLONE_COST_PER_RECORD: usize = 4;
 /// The cost of cloning a message in flight, relative to a shared log entry.
 const MESSAGE_COST: usize = 4;
 
-/// The cost of cloning a PBFT slot or a client's operation, relative to a shared log entry.
-const LARGE_ITEM_COST: usize = 16;
+/// The cost of cloning a PBFT slot, relative to a shared log entry.
+const SLOT_COST: usize = 16;
 
-/// The number of records before the last requested view that [`Timeline::find`] searches first.
-const NEARBY_RECORDS: usize = 2_048;
+/// The number of requested views that are kept. The picture and the lanes advance at different positions.
+const CACHED_VIEWS: usize = 2;
 
-/// The maximum number of marks. Further marks are discarded.
-const MAX_MARKS: usize = 65_536;
+/// The maximum number of marks. At this number, every other mark of the most frequent kind is discarded.
+const MAX_MARKS: usize = 16_384;
 
 /// The kind of event that a mark shows.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, EnumCount)]
 pub enum MarkKind {
     /// A node became a candidate. With rotating leaders: a node was the first to abandon a view.
     Election,
@@ -108,11 +125,25 @@ pub struct TermBand {
     pub to: Option<Time>,
 }
 
+/// The departure of a message's duplicate.
+#[derive(Clone, Copy, Debug)]
+struct Duplicate {
+    message: RecordId,
+    copy: u32,
+    /// The position of the record in the whole run.
+    run_position: u64,
+}
+
 /// The records of a run, with keyframes for seeking.
-#[derive(Clone, Debug, Default)]
+#[derive(Debug, Default)]
 pub struct Timeline {
-    /// Boxed, because a growing queue briefly needs three times its size, and wasm never returns memory.
-    records: VecDeque<Box<Record>>,
+    /// The records before `recent`, if the timeline is compressed.
+    archive: Option<Box<dyn Archive>>,
+    recent: VecDeque<Arc<Record>>,
+    /// The number of retained records before `recent`.
+    archived_count: u64,
+    /// The time of the first retained record.
+    start_time: Time,
     /// Views at ascending positions, starting at 0.
     keyframes: Vec<(usize, View)>,
     /// The view at the end.
@@ -120,18 +151,26 @@ pub struct Timeline {
     /// The marks, in order.
     marks: Vec<Mark>,
     terms: Vec<TermBand>,
-    /// For each copy of a message, the position of its departure and its arrival time, for [`Timeline::arrival`].
-    departures: BTreeMap<(RecordId, u32), (u64, Option<Time>)>,
-    /// The last requested position and its view. Seeking forward continues from there.
-    cursor: Option<(usize, View)>,
+    /// The bands before this index have ended.
+    first_open_band: usize,
+    /// The duplicates, in order. Their records do not state the number of the copy.
+    duplicates: Vec<Duplicate>,
+    /// The last requested positions and their views, the latest one last. Seeking forward continues from them.
+    cached_views: Vec<(usize, View)>,
     dropped: u64,
 }
 
 impl Timeline {
-    /// A timeline without records.
+    /// A timeline that holds its records as they are, in about 400 bytes each.
     #[must_use]
     pub fn new() -> Self {
         Self::default()
+    }
+
+    /// A timeline that compresses its older records. Its owner should call [`Self::release_unused`] regularly.
+    #[must_use]
+    pub fn compressed() -> Self {
+        Self { archive: Some(Box::new(CompressedBlocks::default())), ..Self::default() }
     }
 
     /// The protocol of the recorded run.
@@ -155,16 +194,22 @@ impl Timeline {
     /// The number of retained records.
     #[must_use]
     pub fn len(&self) -> u64 {
-        self.records.len() as u64
+        self.archived_count + self.recent.len() as u64
     }
 
     /// Whether the timeline has no records.
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        self.records.is_empty()
+        self.len() == 0
     }
 
-    /// The number of old records dropped to stay within `MAX_RECORDS`.
+    /// The time of the first retained record, or zero.
+    #[must_use]
+    pub fn start_time(&self) -> Time {
+        self.start_time
+    }
+
+    /// The number of old records that have been dropped.
     #[must_use]
     pub fn dropped(&self) -> u64 {
         self.dropped
@@ -182,36 +227,48 @@ impl Timeline {
             observe(self.dropped + self.len(), &record, &self.end_view);
             self.add_record(record);
         }
-        while self.records.len() > MAX_RECORDS {
+        while self.len() > MAX_RECORDS {
             self.drop_oldest(SEGMENT_RECORDS);
         }
+        self.release_unused();
     }
 
     fn add_record(&mut self, record: Record) {
         let last_keyframe = self.keyframes.last().map_or(0, |(position, _)| *position);
-        let position = self.records.len();
+        let position = self.len() as usize;
         let distance = position - last_keyframe;
-        let is_keyframe_due = distance.is_multiple_of(MIN_KEYFRAME_SPACING)
-            && distance > clone_cost(&self.end_view) / CLONE_COST_PER_RECORD;
+        let min_spacing = if self.archive.is_some() { MIN_COMPRESSED_KEYFRAME_SPACING } else { MIN_KEYFRAME_SPACING };
+        let is_keyframe_due =
+            distance.is_multiple_of(min_spacing) && distance > clone_cost(&self.end_view) / CLONE_COST_PER_RECORD;
         if self.keyframes.is_empty() || is_keyframe_due {
             self.keyframes.push((position, self.end_view.clone()));
         }
+        if position == 0 {
+            self.start_time = record.at;
+        }
 
-        let event_mark = self.observe_before_fold(&record, position as u64 + 1);
+        let event_mark = self.observe_before_fold(&record);
         let node = record.node.and_then(|id| self.end_view.nodes.get(&id));
         let previous_role = node.map(|node| (node.status.role, node.status.term));
         self.end_view.fold(&record);
         let leadership_mark = self.update_terms(&record, previous_role);
-        if let Some(kind) = event_mark.or(leadership_mark)
-            && self.marks.len() < MAX_MARKS
-        {
+        if let Some(kind) = event_mark.or(leadership_mark) {
+            if self.marks.len() >= MAX_MARKS {
+                thin_out_marks(&mut self.marks);
+            }
             self.marks.push(Mark { at: record.at, position: position as u64 + 1, node: record.node, kind });
         }
-        self.records.push_back(Box::new(record));
+
+        self.recent.push_back(Arc::new(record));
+        if let Some(archive) = &mut self.archive
+            && self.recent.len() >= RECENT_RECORDS + BLOCK_RECORDS
+        {
+            self.archived_count += archive.append(self.dropped + self.archived_count, &mut self.recent) as u64;
+        }
     }
 
-    /// Records the departures in a record before it is folded. Returns a mark kind if the record is notable.
-    fn observe_before_fold(&mut self, record: &Record, position: u64) -> Option<MarkKind> {
+    /// Numbers a duplicate before its record is folded. Returns a mark kind if the record is notable.
+    fn observe_before_fold(&mut self, record: &Record) -> Option<MarkKind> {
         let node = record.node.and_then(|id| self.end_view.nodes.get(&id));
         let was_crashed = || node.is_some_and(|node| node.liveness == Liveness::Crashed);
         let was_byzantine = || node.is_some_and(|node| node.is_byzantine);
@@ -243,13 +300,11 @@ impl Timeline {
             }
             Body::Violated { .. } => Some(MarkKind::Violation),
             Body::Gap { .. } => Some(MarkKind::Gap),
-            Body::Departed { message, arrives, duplicate } => {
+            Body::Departed { message, duplicate: true, .. } => {
                 // As in the fold, a duplicate gets the number after the copies in flight.
-                let copy = match self.end_view.copies_in_flight(*message).last() {
-                    Some((last_copy, _)) if *duplicate => last_copy.saturating_add(1),
-                    Some(_) | None => 0,
-                };
-                self.departures.insert((*message, copy), (position, *arrives));
+                let (last_copy, _) = self.end_view.copies_in_flight(*message).last()?;
+                let copy = last_copy.saturating_add(1);
+                self.duplicates.push(Duplicate { message: *message, copy, run_position: self.dropped + self.len() });
                 None
             }
             _ => None,
@@ -274,7 +329,10 @@ impl Timeline {
         if previous_role == Some((role, term)) && node.liveness == Liveness::Up {
             return None;
         }
-        for band in self.terms.iter_mut().filter(|band| band.to.is_none()) {
+        while self.terms.get(self.first_open_band).is_some_and(|band| band.to.is_some()) {
+            self.first_open_band += 1;
+        }
+        for band in self.terms.iter_mut().skip(self.first_open_band).filter(|band| band.to.is_none()) {
             let still_leads =
                 |leader: &crate::view::NodeView| leader.status.term == band.term && self.end_view.is_leader(leader);
             if !self.end_view.nodes.get(&band.leader).is_some_and(still_leads) {
@@ -283,7 +341,8 @@ impl Timeline {
         }
 
         let leads = self.end_view.is_leader(node);
-        let has_open_band = self.terms.iter().rev().any(|band| band.leader == id && band.to.is_none());
+        let has_open_band =
+            self.terms.iter().skip(self.first_open_band).any(|band| band.leader == id && band.to.is_none());
         if leads && !has_open_band {
             self.terms.push(TermBand { term, epoch: node.epoch(), leader: id, from: record.at, to: None });
             // With rotating leaders, a new leader is routine and gets no mark.
@@ -295,54 +354,117 @@ impl Timeline {
 
     /// The view with the first `position` records folded, or the last view if there are fewer records.
     pub fn view_at(&mut self, position: u64) -> &View {
-        let position = usize::try_from(position).unwrap_or(usize::MAX).min(self.records.len());
-        if position == self.records.len() {
+        if position >= self.len() {
             return &self.end_view;
         }
-        let keyframe_index = self.keyframes.partition_point(|(keyframe_at, _)| *keyframe_at <= position).checked_sub(1);
-        let keyframe = keyframe_index.and_then(|keyframe_index| self.keyframes.get(keyframe_index));
-        let keyframe_position = keyframe.map_or(0, |(keyframe_at, _)| *keyframe_at);
-        let (start, mut view) = match self.cursor.take() {
-            Some((cursor, view)) if (keyframe_position..=position).contains(&cursor) => (cursor, view),
-            Some(_) | None => keyframe.cloned().unwrap_or_default(),
-        };
-        for record in self.records.range(start..position) {
-            view.fold(record);
+        let view = self.fold_to(position as usize);
+        if self.cached_views.len() == CACHED_VIEWS {
+            self.cached_views.remove(0);
         }
-        let (_, view) = self.cursor.insert((position, view));
+        &self.cached_views.push_mut((position as usize, view)).1
+    }
+
+    /// Computes the view at `position` from the nearest earlier keyframe or cached view.
+    fn fold_to(&mut self, position: usize) -> View {
+        let keyframe_count = self.keyframes.partition_point(|(keyframe_at, _)| *keyframe_at <= position);
+        let keyframe = keyframe_count.checked_sub(1).and_then(|index| self.keyframes.get(index));
+        let mut start = keyframe.map_or(0, |(keyframe_at, _)| *keyframe_at);
+        let mut nearest_cached = None;
+        for (index, (cached_at, _)) in self.cached_views.iter().enumerate() {
+            if (start..=position).contains(cached_at) {
+                start = *cached_at;
+                nearest_cached = Some(index);
+            }
+        }
+
+        let (_, mut view) = match nearest_cached {
+            Some(index) => self.cached_views.remove(index),
+            None => keyframe.cloned().unwrap_or_default(),
+        };
+        for record in (start as u64..position as u64).filter_map(|earlier| self.record(earlier)) {
+            view.fold(&record);
+        }
         view
     }
 
     /// The position after the last record at or before `time`.
     #[must_use]
     pub fn position_at(&self, time: Time) -> u64 {
-        self.records.partition_point(|record| record.at <= time) as u64
+        let recent_count = self.recent.partition_point(|record| record.at <= time) as u64;
+        if recent_count == 0
+            && let Some(archive) = &self.archive
+            && let Some(run_position) = archive.first_after(time)
+        {
+            return run_position.saturating_sub(self.dropped);
+        }
+        self.archived_count + recent_count
     }
 
     /// The record at `position`, which transforms the view at that position into the next.
     #[must_use]
-    pub fn record(&self, position: u64) -> Option<&Record> {
-        self.records.get(usize::try_from(position).ok()?).map(Box::as_ref)
+    pub fn record(&self, position: u64) -> Option<Arc<Record>> {
+        match position.checked_sub(self.archived_count) {
+            Some(offset) => self.recent.get(usize::try_from(offset).ok()?).cloned(),
+            None => self.archive.as_ref()?.record(self.dropped + position),
+        }
+    }
+
+    /// Returns a reader, which provides references to records.
+    #[must_use]
+    pub fn reader(&self) -> Reader<'_> {
+        Reader::new(self)
     }
 
     /// A record's position. The view at the next position includes it.
     #[must_use]
     pub fn find(&self, id: RecordId) -> Option<u64> {
-        if let Ok(position) = self.records.binary_search_by(|record| record.id.cmp(&id))
-            && self.records.get(position).is_some_and(|record| record.id == id)
-        {
-            return Some(position as u64);
-        }
-
-        // Records of several origins are ordered by arrival, not by id. Most searches are for one shortly before the
-        // last requested view, or else for a recent one.
-        let search_backwards = |from: usize, to: usize| {
-            let offset = self.records.range(from..to).rposition(|record| record.id == id)?;
-            Some((from + offset) as u64)
+        // Records of several origins are ordered by arrival, not by ID, so the binary search may miss.
+        let offset = match self.recent.binary_search_by(|record| record.id.cmp(&id)) {
+            Ok(offset) => Some(offset),
+            Err(_) => self.recent.iter().rposition(|record| record.id == id),
         };
-        let cursor = self.cursor.as_ref().map_or(0, |(position, _)| *position);
-        search_backwards(cursor.saturating_sub(NEARBY_RECORDS), cursor)
-            .or_else(|| search_backwards(0, self.records.len()))
+        if let Some(offset) = offset {
+            return Some(self.archived_count + offset as u64);
+        }
+        let run_position = self.archive.as_ref()?.find(id, self.dropped..self.dropped + self.archived_count)?;
+        Some(run_position - self.dropped)
+    }
+
+    /// The position of the record that decides the entry at `index`.
+    #[must_use]
+    pub fn decision(&self, index: LogIndex) -> Option<u64> {
+        self.find_last(Key::Decision(index), self.len())
+    }
+
+    /// The position of the last record before `end` that `node` has emitted.
+    #[must_use]
+    pub fn last_record_of(&self, node: NodeId, end: u64) -> Option<u64> {
+        self.find_last(Key::Emitter(node), end)
+    }
+
+    /// The last position before `end` whose record has `key`.
+    fn find_last(&self, key: Key, end: u64) -> Option<u64> {
+        let recent_count = end.min(self.len()).saturating_sub(self.archived_count) as usize;
+        if let Some(offset) = self.recent.range(..recent_count).rposition(|record| key.matches(record)) {
+            return Some(self.archived_count + offset as u64);
+        }
+        let run_position = self.archive.as_ref()?.find_last(key, self.dropped..self.dropped + end.min(self.len()))?;
+        Some(run_position - self.dropped)
+    }
+
+    /// Frees the decoded records that the last few rounds of work have not read. Call it once for each such round, such
+    /// as a frame. Without it, up to 32,768 records stay decoded.
+    pub fn release_unused(&self) {
+        if let Some(archive) = &self.archive {
+            archive.release_unused();
+        }
+    }
+
+    /// Exempts the records at `positions` from [`Self::release_unused`], until the next call.
+    pub(super) fn keep_decoded(&self, positions: Range<u64>) {
+        if let Some(archive) = &self.archive {
+            archive.keep_decoded(self.dropped + positions.start..self.dropped + positions.end);
+        }
     }
 
     /// The marks, in order.
@@ -360,51 +482,61 @@ impl Timeline {
     /// The arrival time of a copy of a message, if its departure record has one.
     #[must_use]
     pub fn arrival(&self, message: RecordId, copy: u32) -> Option<Time> {
-        self.departures.get(&(message, copy)).and_then(|(_, arrives)| *arrives)
+        let record = self.record(self.departure(message, copy)? - 1)?;
+        if let Body::Departed { arrives, .. } = record.body { arrives } else { None }
     }
 
     /// The position right after the departure record of a copy of a message.
     #[must_use]
     pub fn departure(&self, message: RecordId, copy: u32) -> Option<u64> {
-        self.departures.get(&(message, copy)).map(|(departure, _)| *departure)
+        if copy == 0 {
+            return Some(self.find_last(Key::Departure(message), self.len())? + 1);
+        }
+        let duplicate =
+            self.duplicates.iter().rfind(|duplicate| (duplicate.message, duplicate.copy) == (message, copy))?;
+        Some(duplicate.run_position - self.dropped + 1)
     }
 
     /// Discards all records after `position`, so that an action in the past can start a new branch.
     pub fn truncate_after(&mut self, position: u64) {
-        let kept_count = usize::try_from(position).unwrap_or(usize::MAX).min(self.records.len());
-        self.records.truncate(kept_count);
-
-        // Rebuild the final view from the last remaining keyframe.
-        let keyframe_index =
-            self.keyframes.partition_point(|(keyframe_at, _)| *keyframe_at <= kept_count).saturating_sub(1);
-        let keyframe = self.keyframes.get(keyframe_index).cloned();
-        self.keyframes.truncate(keyframe_index + 1);
-        self.cursor = None;
-        let (keyframe_position, view) = keyframe.unwrap_or_default();
-        self.end_view = view;
-        for record in self.records.range(keyframe_position..kept_count) {
-            self.end_view.fold(record);
+        let position = position.min(self.len());
+        self.end_view = self.fold_to(position as usize);
+        self.cached_views.clear();
+        self.keyframes.retain(|(keyframe_at, _)| *keyframe_at as u64 <= position);
+        if let Some(archive) = &mut self.archive
+            && position < self.archived_count
+        {
+            // The remainder of the last block may begin with records that have been dropped.
+            self.recent = archive.truncate(self.dropped + position).into();
+            self.recent.drain(..self.recent.len().saturating_sub(position as usize));
+            self.archived_count = position - self.recent.len() as u64;
         }
+        self.recent.truncate((position - self.archived_count) as usize);
 
         // Forget what the discarded records have added.
-        let last_time = self.records.back().map_or(Time(0), |record| record.at);
+        let last_time = position.checked_sub(1).and_then(|last| self.record(last)).map_or(Time(0), |record| record.at);
         self.marks.retain(|mark| mark.position <= position);
         self.terms.retain(|band| band.from <= last_time);
         for band in &mut self.terms {
             band.to = band.to.filter(|to| *to <= last_time);
         }
-        self.departures.retain(|_, (departure, _)| *departure <= position);
+        self.first_open_band = 0;
+        self.duplicates.retain(|duplicate| duplicate.run_position < self.dropped + position);
     }
 
     /// Drops the oldest records. The first remaining view includes their effects and counts them as a gap.
     pub fn drop_oldest(&mut self, count: usize) {
-        let count = count.min(self.records.len());
-        let mut first_view = self.view_at(count as u64).clone();
-        self.cursor = None;
+        let count = count.min(self.len() as usize);
+        let mut first_view = self.fold_to(count);
+        self.cached_views.clear();
         first_view.gaps = first_view.gaps.saturating_add(count as u64);
         self.end_view.gaps = self.end_view.gaps.saturating_add(count as u64);
         self.dropped += count as u64;
-        self.records.drain(..count);
+        self.recent.drain(..count.saturating_sub(self.archived_count as usize));
+        self.archived_count = self.archived_count.saturating_sub(count as u64);
+        if let Some(archive) = &mut self.archive {
+            archive.drop_before(self.dropped);
+        }
 
         // Shift all positions down by `count`.
         self.keyframes.retain(|(keyframe_at, _)| *keyframe_at > count);
@@ -419,25 +551,40 @@ impl Timeline {
         for mark in &mut self.marks {
             mark.position -= count;
         }
-        let start_time = self.records.front().map_or(Time(0), |record| record.at);
-        self.marks.insert(0, Mark { at: start_time, position: 0, node: None, kind: MarkKind::Gap });
-        self.terms.retain(|band| band.to.is_none_or(|to| to >= start_time));
-        self.departures.retain(|_, (departure, arrives)| {
-            *departure > count || arrives.is_some_and(|arrives| arrives >= start_time)
-        });
-        for (departure, _) in self.departures.values_mut() {
-            *departure = departure.saturating_sub(count);
-        }
+        self.start_time = self.record(0).map_or(Time(0), |record| record.at);
+        self.marks.insert(0, Mark { at: self.start_time, position: 0, node: None, kind: MarkKind::Gap });
+        self.terms.retain(|band| band.to.is_none_or(|to| to >= self.start_time));
+        self.first_open_band = 0;
+        self.duplicates.retain(|duplicate| duplicate.run_position >= self.dropped);
     }
+}
+
+/// Discards every other mark of the most frequent kind. In a long run those are commits, and a late fault keeps its mark.
+fn thin_out_marks(marks: &mut Vec<Mark>) {
+    let mut counts = [0_usize; MarkKind::COUNT];
+    for mark in marks.iter() {
+        counts[mark.kind as usize] += 1;
+    }
+    let Some(most_frequent) = marks.iter().map(|mark| mark.kind).max_by_key(|kind| counts[*kind as usize]) else {
+        return;
+    };
+    let mut is_kept = false;
+    marks.retain(|mark| {
+        if mark.kind != most_frequent {
+            return true;
+        }
+        is_kept = !is_kept;
+        is_kept
+    });
 }
 
 /// Estimates the cost of cloning a view, in units of one shared log entry.
 fn clone_cost(view: &View) -> usize {
     let node_cost = |node: &crate::view::NodeView| {
         let slots = node.status.detail.as_deref().and_then(Detail::pbft).map_or(0, |replica| replica.slots.len());
-        node.log.len() + node.stored.len() + node.writing.len() + slots * LARGE_ITEM_COST
+        node.log.len() + node.stored.len() + node.writing.len() + slots * SLOT_COST
     };
     let nodes: usize = view.nodes.values().map(node_cost).sum();
-    let operations: usize = view.clients.values().map(|client| client.operations.len() * LARGE_ITEM_COST).sum();
+    let operations: usize = view.clients.values().map(|client| client.operations.len()).sum();
     nodes + operations + view.messages.len() * MESSAGE_COST + view.decided.len()
 }

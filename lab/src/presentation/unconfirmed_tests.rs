@@ -29,7 +29,7 @@ byzantine = {{ node = "n1", as = ["false-reply"] }}
     Run::new(&Scenario::from_toml(&text).expect("a scenario")).expect("it can run")
 }
 
-fn client_operations(view: &View) -> &[OperationView] {
+fn client_operations(view: &View) -> &[std::sync::Arc<OperationView>] {
     &view.clients[&ClientId(1)].operations
 }
 
@@ -87,7 +87,7 @@ fn result_needs_f_plus_one_matching_replies() {
                 let byzantine_reply = operation.replies.iter().find(|reply| reply.by == NodeId(1));
                 byzantine_reply.is_some_and(|reply| reply.equal < 2) && operation.completion.is_some()
             };
-            outvoted_count += client_operations(&view).iter().filter(is_outvoted).count();
+            outvoted_count += client_operations(&view).iter().map(AsRef::as_ref).filter(is_outvoted).count();
             assert!(client_operations(&view).iter().filter(|operation| operation.completion.is_some()).count() >= 20);
         }
 

@@ -3,10 +3,13 @@
 //! Each protocol's `setup.rs` supplies `SPEC`, `Settings`, `defaults` and `is_kind`. This file generates the dispatch
 //! from the registry.
 
+use std::sync::Arc;
+
 use quorumscope_core::protocol::ReadConsistency;
 use quorumscope_core::protocols::raft::Profile;
 use quorumscope_core::quorum::max_faulty;
 use quorumscope_core::record::{AnyMessage, Role};
+use quorumscope_core::replica::Signers;
 use quorumscope_core::rules::Rule;
 use quorumscope_core::types::{NodeId, TimeDelta};
 
@@ -130,7 +133,7 @@ pub(crate) trait Configure {
     }
 
     /// The configuration of a node in this run.
-    fn configure(&self, setup: &Setup) -> AnyConfig;
+    fn configure(&self, setup: &Setup, signers: Arc<dyn Signers>) -> AnyConfig;
 
     /// The longest time that a node waits for a leader. The liveness bound is a multiple of it.
     fn longest_timeout(&self) -> TimeDelta;

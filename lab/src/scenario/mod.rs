@@ -112,7 +112,7 @@ impl Scenario {
             disk: DEFAULT_DISK_LATENCY,
             machine: MachineSetup::default(),
             settings: Settings::default(),
-            signer: Scheme::Real,
+            signer: Scheme::default(),
             node_overrides: Vec::new(),
             committed: LogIndex::ZERO,
             rules_off: Vec::new(),

@@ -17,8 +17,9 @@ use super::document::Scenario;
 use super::error::ScenarioError;
 use super::file::MAX_DOCUMENT_BYTES;
 
-/// This build's engine version. Another version may produce different runs.
-pub const ENGINE: &str = env!("CARGO_PKG_VERSION");
+/// This build's engine version. Another version may produce different runs. The suffix counts the changes to the runs of
+/// existing scenarios within one release.
+pub const ENGINE: &str = concat!(env!("CARGO_PKG_VERSION"), "+1");
 
 /// The prefix of every link of this version.
 pub const PREFIX: &str = "#v1.";

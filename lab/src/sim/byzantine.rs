@@ -152,7 +152,7 @@ impl<P: SimProtocol> World<P> {
         if let Some(second_copy) = second_copy {
             second_copy.protocol().claims(from, &message, &mut claims);
         }
-        let input = if self.verify(index, &claims) { Input::Receive { from, message } } else { Input::Forged { from } };
+        let input = if self.verify(&claims) { Input::Receive { from, message } } else { Input::Forged { from } };
         self.step_second_copy(index, cause, input);
     }
 

@@ -4,6 +4,8 @@
 //! operation at a time, and the recent operations for display. `serve` connects both to the network.
 
 use litemap::LiteMap;
+use std::sync::Arc;
+
 use quorumscope_core::client::{Client, ClientConfig, Routing};
 use quorumscope_core::entry::DurabilityClass;
 use quorumscope_core::machine::any::AnyCommand;
@@ -99,7 +101,7 @@ impl SimClient {
 
     /// The displayed operation with this number, if it is recent.
     pub(crate) fn operation_view_mut(&mut self, number: RequestNumber) -> Option<&mut OperationView> {
-        self.view.operations.iter_mut().rfind(|operation| operation.number == number)
+        self.view.operation_mut(number)
     }
 }
 
@@ -114,7 +116,7 @@ pub(crate) fn record_reply(operation: &mut OperationView, reply: ReplyView) {
 /// Records a sent request for display.
 pub(crate) fn record_request(view: &mut ClientView, request: OperationView) {
     // A retry updates the operation that is already displayed.
-    if let Some(existing) = view.operations.iter_mut().rfind(|operation| operation.number == request.number) {
+    if let Some(existing) = view.operation_mut(request.number) {
         existing.attempts = request.attempts;
         existing.to = request.to;
         return;
@@ -123,5 +125,5 @@ pub(crate) fn record_request(view: &mut ClientView, request: OperationView) {
     if view.operations.len() >= VISIBLE_OPERATIONS {
         view.operations.remove(0);
     }
-    view.operations.push(request);
+    view.operations.push(Arc::new(request));
 }

@@ -136,7 +136,8 @@ pub struct NodeRef<'a> {
 fn configure(setup: &Setup) -> Result<(AnyConfig, Option<Signing>), SetupError> {
     setup.validate()?;
     let signing = if setup.protocol.is_bft() { Some(Signing::new(setup, CLUSTER)) } else { None };
-    Ok((setup.settings.for_protocol(setup.protocol).configure(setup), signing))
+    let signers = signing::node_signers(setup, signing.as_ref());
+    Ok((setup.settings.for_protocol(setup.protocol).configure(setup, signers), signing))
 }
 
 /// Evaluates an expression on the `World` of either `WorldVariant` variant.
@@ -351,7 +352,10 @@ impl Simulation {
 
     /// The clients' recent operations, as the clients see them.
     pub fn operations(&self) -> impl Iterator<Item = &OperationView> {
-        world!(self, world => world.clients.as_slice()).iter().flat_map(|client| &client.view.operations)
+        world!(self, world => world.clients.as_slice())
+            .iter()
+            .flat_map(|client| &client.view.operations)
+            .map(Arc::as_ref)
     }
 
     /// Returns the term of each entry that the commit oracle considers committed, by index.

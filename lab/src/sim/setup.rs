@@ -1,14 +1,11 @@
 //! The setup of a run, and its validation.
 
-use std::sync::Arc;
-
 use quorumscope_core::entry::DurabilityClass;
 use quorumscope_core::machine::any::{AnyMachine, MachineKind};
 use quorumscope_core::machine::kv::KeyValue;
 use quorumscope_core::machine::session::{Payload, Sessions};
 use quorumscope_core::protocol::ReadConsistency;
 use quorumscope_core::record::{DiskSpeed, Names};
-use quorumscope_core::replica::Signers;
 use quorumscope_core::rules::Switches;
 use quorumscope_core::sim::HUNG_LATENCY;
 use quorumscope_core::sim::TRUE_RATE_PPM;
@@ -17,7 +14,7 @@ use quorumscope_core::types::{ClientId, LogIndex, NodeId, RequestNumber, Term, T
 use super::initial_state::{self, InvalidStart};
 pub use super::network::{Network, ZoneLatency};
 use crate::adversary::ClientAttack;
-use crate::keys::{Keys, Scheme};
+use crate::keys::Scheme;
 use crate::protocols::{ProtocolName, Settings};
 
 /// A disk is slow if its mean latency is at least this many times the cluster's.
@@ -522,10 +519,5 @@ impl Setup {
     pub(crate) fn has_drivers(&self) -> bool {
         self.clients.iter().any(|client| client.driver)
             || self.node_overrides.iter().any(|overrides| overrides.low_space.is_some())
-    }
-
-    /// The nodes' signers.
-    pub(crate) fn signers(&self) -> Arc<dyn Signers> {
-        super::signers_of(Keys::new(self.seed, self.signer))
     }
 }

@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use quorumscope_core::client::sign;
-use quorumscope_core::crypto::{Identity, InvalidSignature, SignatureCache, SignatureCheck, Signer, Verifier};
+use quorumscope_core::crypto::{Identity, InvalidSignature, SignatureCheck, Signer, Verifier};
 use quorumscope_core::driver::gateway_of;
 use quorumscope_core::entry::Proposal;
 use quorumscope_core::protocol::Input;
@@ -20,11 +20,8 @@ use super::network::Packet;
 use super::protocol::SimProtocol;
 use super::setup::Setup;
 use super::world::World;
-use crate::keys::{Keys, Scheme};
+use crate::keys::Keys;
 use crate::session_ids::{self, OwnerVerifier};
-
-/// The capacity of a node's cache of verified signatures.
-const CACHE_CAPACITY: usize = 1_024;
 
 /// The keys and the verifier of a Byzantine cluster.
 #[derive(Clone, Debug)]
@@ -32,8 +29,6 @@ pub(crate) struct Signing {
     cluster: u64,
     keys: Keys,
     verifier: Arc<dyn Verifier>,
-    /// Whether signatures are expensive enough for nodes to cache the valid ones.
-    uses_cache: bool,
 }
 
 /// The keys of the nodes of a run.
@@ -68,16 +63,21 @@ pub(crate) fn signers_of(keys: Keys) -> Arc<dyn Signers> {
     Arc::new(NodeKeys(keys))
 }
 
+/// The nodes' signers. A protocol that does not sign has no `signing`, and ignores them.
+pub(super) fn node_signers(setup: &Setup, signing: Option<&Signing>) -> Arc<dyn Signers> {
+    signers_of(signing.map_or_else(|| Keys::new(setup.seed, setup.signer), |signing| signing.keys.clone()))
+}
+
 impl Signing {
     /// Keys for all nodes and clients of a run, and for its operator.
     pub(crate) fn new(setup: &Setup, cluster: u64) -> Self {
-        let keys = Keys::new(setup.seed, setup.signer);
+        let keys = Keys::for_run(setup.seed, setup.signer);
         let clients = setup.clients.iter().map(|client| client.id).chain([OPERATOR]);
         let mut verifier = keys.verifier(setup.nodes.iter().copied(), clients);
         if setup.clients.iter().filter_map(|client| client.workload).any(|workload| workload.session_operations > 0) {
             verifier = Arc::new(OwnerVerifier(verifier));
         }
-        Self { cluster, keys, verifier, uses_cache: setup.signer == Scheme::Real }
+        Self { cluster, keys, verifier }
     }
 
     /// Replaces the signature verifier of nodes and clients, so that tests can make them accept forgeries.
@@ -94,11 +94,6 @@ impl Signing {
     /// Returns the signers of the given Byzantine nodes.
     pub(crate) fn signers_for(&self, byzantine: &[NodeId]) -> Vec<(NodeId, Arc<dyn Signer>)> {
         byzantine.iter().map(|node| (*node, self.keys.signer(Identity::Node(*node)))).collect()
-    }
-
-    /// An empty cache of verified signatures for one node.
-    pub(crate) fn new_cache(&self) -> SignatureCache {
-        SignatureCache::new(if self.uses_cache { CACHE_CAPACITY } else { 0 })
     }
 
     /// Signs a client's command.
@@ -146,17 +141,12 @@ impl<P: SimProtocol> World<P> {
     }
 
     /// Whether all these signatures are valid.
-    pub(super) fn verify(&mut self, index: usize, checks: &[SignatureCheck]) -> bool {
+    pub(super) fn verify(&mut self, checks: &[SignatureCheck]) -> bool {
         let Some(signing) = &self.signing else { return true };
-        let Some(node) = self.nodes.get_mut(index) else { return true };
         if checks.is_empty() {
             return true;
         }
-        let result = if signing.uses_cache {
-            node.signature_cache.check(signing.verifier.as_ref(), checks)
-        } else {
-            signing.verifier.verify(checks)
-        };
+        let result = signing.verifier.verify(checks);
         if result.is_err() {
             self.coverage.forged += 1;
         }
@@ -170,7 +160,7 @@ impl<P: SimProtocol> World<P> {
         if let Some(protocol) = self.nodes.get(index).and_then(|node| node.protocol()) {
             protocol.claims(from, &message, &mut checks);
         }
-        let input = if self.verify(index, &checks) { Input::Receive { from, message } } else { Input::Forged { from } };
+        let input = if self.verify(&checks) { Input::Receive { from, message } } else { Input::Forged { from } };
         self.signature_checks = checks;
         self.step_node(index, cause, input);
     }
@@ -185,7 +175,7 @@ impl<P: SimProtocol> World<P> {
         let client = session_ids::owner(bundle.client());
         let proposal_record = self.recorder.emit(self.stamp(index, Some(cause)), || Body::Proposed { client, number });
         let is_from_signer = from == Endpoint::Client(client);
-        if !is_from_signer || !self.accepts_request(index, client) || !self.verify(index, &checks) {
+        if !is_from_signer || !self.accepts_request(index, client) || !self.verify(&checks) {
             return;
         }
         if self.equivocates(index) {

@@ -2,6 +2,7 @@
 //!
 //! Tests compare the cluster's view with the one folded from the records. The web UI never shows it.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use quorumscope_core::internal::small_sort;
@@ -19,6 +20,11 @@ use crate::view::{ClockView, Content, Liveness, MessageView, NodeView, View, Wai
 impl<P: SimProtocol> World<P> {
     /// Builds the view of the current state.
     pub(crate) fn view(&self) -> View {
+        // `collect` would add a sorting routine to the wasm modules.
+        let mut messages = BTreeMap::new();
+        for (_, flight) in self.links.iter() {
+            messages.insert((flight.id, flight.copy), message_view(flight));
+        }
         View {
             at: self.now,
             last: Some(self.recorder.last_id()),
@@ -29,9 +35,7 @@ impl<P: SimProtocol> World<P> {
             epoch: self.epoch,
             nodes: small_sort::map(self.nodes.iter().map(|node| (node.id, node_view(node, &self.setup)))),
             clients: small_sort::map(self.clients.iter().map(|client| (client.setup.id, client.view.clone()))),
-            messages: small_sort::map(
-                self.links.iter().map(|(_, flight)| ((flight.id, flight.copy), message_view(flight))),
-            ),
+            messages,
             cut: self.links.cut.clone(),
             convicted: self.convicted.clone(),
             decided: self.decided.as_ref().clone(),

@@ -404,7 +404,7 @@ fn relaxed_writes_stay_pending_until_result_arrives() {
             simulation.history().completed_since(Time(0)).filter(|(_, responded_at)| responded_at.is_none()).count();
         let is_pending =
             |view: &&OperationView| !matches!(view.completion, Some((_, Verdict::Ok | Verdict::Failed, _)));
-        let all_operations = view.clients.values().flat_map(|client| &client.operations);
+        let all_operations = view.clients.values().flat_map(|client| &client.operations).map(AsRef::as_ref);
         assert_eq!(
             pending_count,
             all_operations.filter(is_pending).filter(|view| !view.operation.opens_session()).count()

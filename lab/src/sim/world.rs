@@ -9,7 +9,7 @@ use std::hash::{Hash, Hasher as _};
 use std::sync::Arc;
 
 use quorumscope_core::clocks::Clocks;
-use quorumscope_core::crypto::{SignatureCache, SignatureCheck};
+use quorumscope_core::crypto::SignatureCheck;
 use quorumscope_core::digest::DigestChain;
 use quorumscope_core::entry::Entry;
 use quorumscope_core::executor::Outgoing;
@@ -113,8 +113,6 @@ pub(crate) struct SimNode<P: SimProtocol> {
     pub(crate) timer_cause: RecordId,
     /// Events deferred while the node is paused.
     pub(crate) deferred: Vec<Event>,
-    /// The cache of verified signatures.
-    pub(crate) signature_cache: SignatureCache,
     /// The adversary, if this node is Byzantine.
     pub(crate) adversary: Option<Box<ByzantineNode<P>>>,
 }
@@ -259,7 +257,6 @@ where
             timer_event: None,
             timer_cause: RecordId::default(),
             deferred: Vec::new(),
-            signature_cache: signing.as_ref().map_or_else(|| SignatureCache::new(0), Signing::new_cache),
             adversary: None,
         };
         let nodes: Vec<_> = ids.iter().map(new_node).collect();
@@ -361,8 +358,10 @@ where
         let Some(node) = self.nodes.get_mut(index) else { return };
         let overrides = self.setup.node_overrides.iter().find(|overrides| overrides.node == node.id);
         let settings = overrides.and_then(|overrides| overrides.settings_after(node.incarnation.0 as usize));
-        let node_config = settings
-            .and_then(|settings| P::extract_config(settings.for_protocol(self.setup.protocol).configure(&self.setup)));
+        let node_config = settings.and_then(|settings| {
+            let signers = super::signing::node_signers(&self.setup, self.signing.as_ref());
+            P::extract_config(settings.for_protocol(self.setup.protocol).configure(&self.setup, signers))
+        });
 
         node.incarnation = Incarnation(node.incarnation.0 + 1);
         Arc::make_mut(&mut node.disk.image).incarnation = node.incarnation;
@@ -385,7 +384,6 @@ where
         node.executor = Some(Box::new(executor));
         node.is_backlogged = false;
         node.conviction_count = 0;
-        node.signature_cache = self.signing.as_ref().map_or_else(|| SignatureCache::new(0), Signing::new_cache);
         node.liveness = Liveness::Up;
 
         let incarnation = node.incarnation;

@@ -370,6 +370,14 @@ impl<P: NativeProtocol> Replica<P> {
             self.has_input = true;
             self.executor.on_wake();
         }
+        if self.driver_deadline().is_some_and(|deadline| deadline <= now) {
+            self.has_input = true;
+        }
+    }
+
+    /// When the driver submits the requests that it is holding. A paused replica submits nothing.
+    pub(super) fn driver_deadline(&self) -> Option<MonoTime> {
+        if self.state.is_paused { None } else { self.driver.next_deadline() }
     }
 
     fn poll_writes(&mut self, shared_log: Option<&WriteProgress>) {

@@ -175,7 +175,9 @@ impl<P: NativeProtocol> Replicas<P> {
     }
 
     pub(super) fn next_deadline(&self) -> MonoTime {
-        self.replicas.iter().filter_map(|replica| replica.executor.next_wake()).fold(self.next_sweep, MonoTime::min)
+        let deadlines =
+            self.replicas.iter().flat_map(|replica| [replica.executor.next_wake(), replica.driver_deadline()]);
+        deadlines.flatten().fold(self.next_sweep, MonoTime::min)
     }
 
     /// The channels from the relay and from browser tabs. At most one replica has them.

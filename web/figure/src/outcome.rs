@@ -170,7 +170,7 @@ impl FinishedRun<'_> {
         let mut requests = Vec::new();
         for (id, client) in &self.view.clients {
             for request in client.operations.iter().filter(|request| self.ended_at(request) >= self.start) {
-                requests.push((*id, request));
+                requests.push((*id, request.as_ref()));
             }
         }
         requests

@@ -359,7 +359,7 @@ impl Figure {
 
         let position = timeline.position_at(at);
         let recent = (position.saturating_sub(RECENT_RECORDS)..position).filter_map(|earlier| timeline.record(earlier));
-        let losses = recent.filter_map(|record| Loss::from_record(record, timeline)).collect();
+        let losses = recent.filter_map(|record| Loss::from_record(&record, timeline)).collect();
 
         // During playback, the nodes start to move before the links change.
         let mut next_cut = None;

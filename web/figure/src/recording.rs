@@ -196,8 +196,9 @@ impl Recording {
     }
 
     fn event_line(&self, position: u64) -> Option<(Time, narrate::EventLine)> {
-        let record = self.timeline.record(position)?;
-        let lookup = |id| self.timeline.record(self.timeline.find(id)?);
+        let reader = self.timeline.reader();
+        let record = reader.record(position)?;
+        let lookup = |id| reader.record_by_id(id);
         let line = narrate::event_line(record, self.scenario().protocol, lookup, self.timeline.names())?;
         Some((record.at, line))
     }

@@ -6,9 +6,13 @@ use yew::prelude::*;
 
 use super::{App, Message};
 use crate::js;
+use crate::model::trace::Trace;
 use crate::model::{Action, Notice};
-use crate::source::file::{self, MAX_BYTES, MAX_RECORDS, Trace};
+use crate::source::file::{self, MAX_RECORDS};
 use crate::words::{learn, notice};
+
+/// The maximum size of a scenario or a lesson that the page reads.
+const MAX_TOML_BYTES: f64 = 64e6;
 
 fn info_notice(text: String) -> Action {
     Action::Notice(Some(Notice { text, is_error: false, offers_undo: false }))
@@ -36,7 +40,7 @@ impl App {
             let on_action = self.on_action.clone();
             let is_learning = self.model.lesson().is_some();
             return spawn_local(async move {
-                let action = match js::files::read_text(&file, MAX_BYTES).await {
+                let action = match js::files::read_text(&file, MAX_TOML_BYTES).await {
                     Ok(text) => super::learn::open_file_action(&file.name(), &text),
                     Err(reason) => error_notice(notice::unreadable_file(&file.name(), &reason)),
                 };
@@ -53,11 +57,13 @@ impl App {
         let link = context.link().clone();
         let id = self.current_read_id();
         spawn_local(async move {
-            let trace = match js::files::read_text(&file, MAX_BYTES).await {
-                Ok(text) => Trace::read(file.name(), &text).await,
-                Err(reason) => Err(notice::unreadable_file(&file.name(), &reason)),
-            };
-            link.send_message(Message::FileRead(id, trace));
+            let mut trace = Trace::new(file.name());
+            let growing_trace = trace.clone();
+            let result = file::read_trace(&file, move |records| growing_trace.push(records)).await.map(|scenario| {
+                trace.scenario = scenario;
+                trace
+            });
+            link.send_message(Message::FileRead(id, result));
         });
     }
 

@@ -66,6 +66,7 @@ impl App {
     fn consequence_of_disabled_rule(&self) -> (String, Option<Time>) {
         let run = self.model.run();
         let violation = run.first_violation();
+        let violation = violation.as_ref().map(|(at, property)| (*at, property.as_str()));
         let is_drawn = !run.cursor.view.violations.is_empty();
         let destination = if is_drawn { None } else { violation.map(|(at, _)| at) };
         (words::consequence(violation, to_record_time(run.cursor.known_until)), destination)

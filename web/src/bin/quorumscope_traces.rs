@@ -15,15 +15,57 @@ static ALLOCATOR: talc::wasm::WasmDynamicTalc = talc::wasm::new_wasm_dynamic_all
 
 fn main() {}
 
-/// Parses a trace file and returns its scenario and records, encoded with postcard.
-///
-/// # Errors
-/// The file is malformed. The message gives the first error and its line number.
+/// Parses and checks a trace file piece by piece.
 #[wasm_bindgen]
-pub fn read(text: &str) -> Result<Vec<u8>, String> {
-    let (summary, records) = trace::read(text).map_err(|error| error.to_string())?;
-    let scenario = summary.header.scenario.unwrap_or_default();
-    postcard::to_allocvec(&(scenario, records)).map_err(|error| error.to_string())
+#[derive(Default)]
+pub struct TraceReader {
+    reader: trace::Reader,
+    /// The text after the last line feed.
+    partial_line: String,
+}
+
+#[wasm_bindgen]
+impl TraceReader {
+    /// A reader at the start of a file.
+    #[wasm_bindgen(constructor)]
+    #[must_use]
+    pub fn new() -> Self {
+        Self::default()
+    }
+
+    /// Reads the next piece of the file. Returns the records that it completes, encoded with postcard.
+    ///
+    /// # Errors
+    /// The file is malformed. The message gives the first error and its line number.
+    pub fn read(&mut self, text: &str, is_last: bool) -> Result<Vec<u8>, String> {
+        let mut records = Vec::new();
+        for piece in text.split_inclusive('\n') {
+            self.partial_line.push_str(piece);
+            // The reader rejects a line that is too long, so it need not be complete.
+            if piece.ends_with('\n') || self.partial_line.len() > trace::MAX_LINE_BYTES + 1 {
+                records.extend(self.read_line()?);
+            }
+        }
+        if is_last && !self.partial_line.is_empty() {
+            records.extend(self.read_line()?);
+        }
+        postcard::to_allocvec(&records).map_err(|error| error.to_string())
+    }
+
+    /// Checks that the file is complete. Returns its scenario, which is empty if it has none.
+    ///
+    /// # Errors
+    /// As for [`Self::read`].
+    pub fn finish(&mut self) -> Result<String, String> {
+        let summary = core::mem::take(&mut self.reader).finish().map_err(|error| error.to_string())?;
+        Ok(summary.header.scenario.unwrap_or_default())
+    }
+
+    fn read_line(&mut self) -> Result<Option<Record>, String> {
+        let record = self.reader.read_line(&self.partial_line).map_err(|error| error.to_string());
+        self.partial_line.clear();
+        record
+    }
 }
 
 /// Formats postcard-encoded records as a trace file. Pass an empty `scenario` if the run has none.
@@ -43,6 +85,17 @@ mod tests {
     use quorumscope_core::types::Time;
     use quorumscope_lab::scenario::{Run, Scenario};
 
+    fn read(text: &str, piece_chars: usize) -> Result<(String, Vec<Record>), String> {
+        let mut reader = TraceReader::new();
+        let mut records = Vec::new();
+        let characters: Vec<char> = text.chars().collect();
+        let pieces = characters.chunks(piece_chars).map(|piece| (String::from_iter(piece), false));
+        for (piece, is_last) in pieces.chain([(String::new(), true)]) {
+            records.extend(postcard::from_bytes::<Vec<Record>>(&reader.read(&piece, is_last)?).unwrap());
+        }
+        Ok((reader.finish()?, records))
+    }
+
     #[test]
     fn trace_round_trips_and_reports_bad_line() {
         let toml = include_str!("../../figure/scenarios/first-election.toml");
@@ -52,11 +105,14 @@ mod tests {
         let records = run.take_records();
         let bytes = postcard::to_allocvec(&records).expect("records have bytes");
         let text = write("raft", "A run", &scenario, &bytes).expect("the bytes are records");
-        let decoded = read(&text).expect("it was just written");
-        assert_eq!(postcard::from_bytes(&decoded), Ok((scenario, records)));
+        for piece_chars in [7, 1_000, usize::MAX] {
+            for text in [text.clone(), text.trim_end().into()] {
+                assert_eq!(read(&text, piece_chars), Ok((scenario.clone(), records.clone())));
+            }
+        }
 
         let corrupted = text.replacen("\"at\"", "\"att\"", 3);
-        let error = read(&corrupted).expect_err("a line is wrong");
+        let error = read(&corrupted, 100).expect_err("a line is wrong");
         assert!(error.starts_with("line 2: "), "{error}");
     }
 }

@@ -7,10 +7,10 @@ use super::lesson::LessonAction;
 use super::menu::MenuPage;
 use super::selection::{Selection, Sheet, Tool, Views};
 use super::speed::Speed;
+use super::trace::Trace;
 use super::{Notice, breaking, challenge, debugger, editor, extensions, guide, home, narration, pair, stepper, zoom};
 use crate::document::Document;
 use crate::scene::motion::Micros;
-use crate::source::file::Trace;
 use crate::source::{Request, Response};
 
 /// An input of the reducer.

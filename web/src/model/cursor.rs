@@ -12,11 +12,13 @@ use quorumscope_lab::presentation::chart::{Chart, Charts};
 use quorumscope_lab::presentation::explanation::committed::{CommitSupport, commit_support};
 use quorumscope_lab::presentation::lanes::Lanes;
 use quorumscope_lab::presentation::narration::{Caption, Conditions, Episode, Narrator};
+use quorumscope_lab::presentation::state::MAX_REPLAYED_INDEX;
 use quorumscope_lab::presentation::timeline::{Mark, MarkKind, TermBand, Timeline};
 use quorumscope_lab::presentation::view_model::RingStyle;
 use quorumscope_lab::protocols::ProtocolName;
 use quorumscope_lab::view::View;
 
+use super::gaps::Gaps;
 use super::insight::{self, Insight, WrittenEntries};
 use super::selection::Selection;
 use crate::scene::motion::{Loss, Micros};
@@ -27,6 +29,13 @@ pub struct Cursor {
     pub(super) timeline: Timeline,
     written_entries: WrittenEntries,
     narrator: Narrator,
+    gaps: Gaps,
+    /// The descriptions of some marks, by their position in the run.
+    mark_words: Vec<(u64, String)>,
+    /// The position in the run up to which marks have been described.
+    described_until: u64,
+    /// See [`Marks::leaderless`]. `None` until the first ballot has been won.
+    is_leaderless: Option<bool>,
     /// The position in the run up to which episodes are listed even if the cursor is before it.
     remembered_position: u64,
     /// The view at the position.
@@ -102,6 +111,8 @@ pub struct Marks {
     pub gaps: Vec<(Time, Time)>,
     /// How many records are known.
     pub records: u64,
+    /// The time that they span, in whole seconds.
+    pub duration_seconds: u64,
     /// Descriptions of some marks, by position.
     pub words: Vec<(u64, String)>,
     /// Whether winning a ballot does not make a node a leader, as in single-decree Paxos.
@@ -130,9 +141,13 @@ const MAX_LOOKAHEAD_RECORDS: u64 = 4_096;
 impl Default for Cursor {
     fn default() -> Self {
         Self {
-            timeline: Timeline::default(),
+            timeline: Timeline::compressed(),
             written_entries: WrittenEntries::default(),
             narrator: Narrator::default(),
+            gaps: Gaps::default(),
+            mark_words: Vec::new(),
+            described_until: 0,
+            is_leaderless: None,
             remembered_position: 0,
             view: Shared::default(),
             recent: Shared::default(),
@@ -157,8 +172,12 @@ impl Default for Cursor {
 impl Cursor {
     /// Forgets all records. The view stays until the cursor moves.
     pub fn clear(&mut self) {
-        self.timeline = Timeline::default();
+        self.timeline = Timeline::compressed();
         self.narrator = Narrator::default();
+        self.gaps = Gaps::default();
+        self.mark_words.clear();
+        self.described_until = 0;
+        self.is_leaderless = None;
         self.remembered_position = 0;
         self.written_entries = WrittenEntries::default();
         self.listed_event_search = ListedEventSearch::default();
@@ -167,15 +186,24 @@ impl Cursor {
         self.marks = Shared::default();
     }
 
+    /// Replaces all records by those of `other`. The caller must then seek.
+    pub(super) fn replace_with(&mut self, other: Self) {
+        *self = Self { view_version: self.view_version, ..other };
+    }
+
     /// Appends records without moving the cursor.
     pub fn push(&mut self, records: Vec<Record>, known_until: Time) {
         // Entries from a discarded future stay here until they are overwritten; none of them is decided. An edge's
         // elided entry has no payload, so it must not replace a voter's copy.
-        for entry in records.iter().flat_map(appended_entries).filter(|entry| entry.kind != EntryKind::Elided) {
-            self.written_entries.insert((entry.index, entry.term), entry);
+        for entry in records.iter().flat_map(appended_entries) {
+            if entry.kind != EntryKind::Elided && entry.index <= MAX_REPLAYED_INDEX {
+                self.written_entries.insert((entry.index, entry.term), entry);
+            }
         }
-        self.timeline
-            .push_observed(records, &mut |position, record, view| self.narrator.observe(position, record, view));
+        self.timeline.push_observed(records, &mut |position, record, view| {
+            self.narrator.observe(position, record, view);
+            self.gaps.observe(record);
+        });
         self.narrator.forget_before(self.timeline.dropped());
         self.known_until = self.known_until.max(Micros::from(known_until));
         self.refresh_marks();
@@ -199,6 +227,9 @@ impl Cursor {
         let position = self.timeline.position_at(at);
         self.timeline.truncate_after(position);
         self.narrator.forget_from(self.timeline.dropped() + position);
+        self.described_until = self.timeline.dropped() + position;
+        self.mark_words.retain(|(run_position, _)| *run_position <= self.described_until);
+        self.is_leaderless = None;
         self.remembered_position = 0;
         self.listed_event_search = ListedEventSearch::default();
         self.known_until = Micros::from(at);
@@ -206,41 +237,56 @@ impl Cursor {
     }
 
     fn refresh_marks(&mut self) {
-        self.start_time =
-            self.timeline.record(0).map_or(Micros::ZERO, |record| Micros::from(record.at)).min(self.known_until);
+        self.start_time = Micros::from(self.timeline.start_time()).min(self.known_until);
+        self.gaps.forget_before(self.timeline.start_time());
+        self.describe_new_marks();
+        if self.is_leaderless.is_none() && self.timeline.protocol() == ProtocolName::Paxos {
+            self.is_leaderless = self.is_first_winner_only_proposer();
+        }
+
+        let dropped = self.timeline.dropped();
+        self.marks = Shared::new(Marks {
+            words: self.mark_words.iter().map(|(run_position, text)| (run_position - dropped, text.clone())).collect(),
+            leaderless: self.is_leaderless == Some(true),
+            names: self.timeline.names().clone(),
+            marks: self.timeline.marks().to_vec(),
+            terms: self.timeline.terms().to_vec(),
+            gaps: self.gaps.periods.clone(),
+            records: self.timeline.len(),
+            duration_seconds: (self.known_until - self.start_time).whole_micros() / 1_000_000,
+        });
+    }
+
+    /// Describes the marks that have been added since the last call, and forgets those that have been removed.
+    fn describe_new_marks(&mut self) {
+        let timeline = &self.timeline;
+        let dropped = timeline.dropped();
+        let marks = timeline.marks();
+        self.mark_words.retain(|(run_position, _)| {
+            *run_position > dropped && marks.binary_search_by_key(run_position, |mark| dropped + mark.position).is_ok()
+        });
 
         let is_described = |kind| {
             matches!(kind, MarkKind::Switch | MarkKind::Return | MarkKind::Epoch | MarkKind::Byzantine)
                 || matches!(kind, MarkKind::SnapshotTaken | MarkKind::SnapshotSent | MarkKind::SnapshotInstalled)
         };
-        let described = self.timeline.marks().iter().filter(|mark| is_described(mark.kind));
-        let describe = |mark: &Mark| {
-            let record = self.timeline.record(mark.position.checked_sub(1)?)?;
-            Some((mark.position, insight::event_row(&self.timeline, record)?.text))
-        };
-        let words = described.filter_map(describe).collect();
-
-        let leaderless = self.timeline.protocol() == ProtocolName::Paxos && self.is_first_winner_only_proposer();
-        self.marks = Shared::new(Marks {
-            words,
-            leaderless,
-            names: self.timeline.names().clone(),
-            marks: self.timeline.marks().to_vec(),
-            terms: self.timeline.terms().to_vec(),
-            gaps: super::live::gaps(&self.timeline),
-            records: self.timeline.len(),
-        });
+        let old_count = marks.partition_point(|mark| dropped + mark.position <= self.described_until);
+        for mark in marks.iter().skip(old_count).filter(|mark| is_described(mark.kind)) {
+            if let Some(record) = mark.position.checked_sub(1).and_then(|position| timeline.record(position))
+                && let Some(row) = insight::event_row(timeline, &record)
+            {
+                self.mark_words.push((dropped + mark.position, row.text));
+            }
+        }
+        self.described_until = dropped + timeline.len();
     }
 
-    /// Whether the winner of the first ballot is not shown as a leader, as in single-decree Paxos.
-    fn is_first_winner_only_proposer(&mut self) -> bool {
-        let Some(first_election) = self.timeline.marks().iter().find(|mark| mark.kind == MarkKind::Leader) else {
-            return false;
-        };
-        let Some(winner) = first_election.node else { return false };
-        let position = first_election.position;
-        let view = self.timeline.view_at(position);
-        view.nodes.get(&winner).is_some_and(|node| view.role_display(node).ring != RingStyle::Crowned)
+    /// Whether the winner of the first ballot is not shown as a leader, as in single-decree Paxos. `None` if no ballot
+    /// has been won.
+    fn is_first_winner_only_proposer(&mut self) -> Option<bool> {
+        let first_election = *self.timeline.marks().iter().find(|mark| mark.kind == MarkKind::Leader)?;
+        let view = self.timeline.view_at(first_election.position);
+        Some(view.role_display(view.nodes.get(&first_election.node?)?).ring != RingStyle::Crowned)
     }
 
     /// Lays out the lanes for a time window, if the window or the records have changed.
@@ -266,7 +312,7 @@ impl Cursor {
 
     /// The position of the latest step before the cursor in which `node` evaluated `rule`.
     pub(super) fn latest_step_with(&self, rule: &str, node: NodeId) -> Option<u64> {
-        let has_rule = |record: &Record| {
+        let has_rule = |record: Arc<Record>| {
             record.node == Some(node) && record.evaluations.iter().any(|evaluation| evaluation.rule == rule)
         };
         (0..self.position).rfind(|position| self.timeline.record(*position).is_some_and(has_rule))
@@ -294,7 +340,7 @@ impl Cursor {
         let state_offset = records_from(omitted_count).position(|record| matches!(record.body, Body::NodeState(_)));
         let first_kept = match state_offset {
             Some(offset) if omitted_count >= PREFIX_LEN => omitted_count + offset as u64,
-            Some(_) | None => return records_from(0).cloned().collect(),
+            Some(_) | None => return records_from(0).map(Arc::unwrap_or_clone).collect(),
         };
 
         let View { protocol, name, nodes, voters, clients, names, .. } = &*self.view;
@@ -315,9 +361,9 @@ impl Cursor {
             node: None,
             body,
             evaluations: Vec::new(),
-            ..record.clone()
+            ..Arc::unwrap_or_clone(record)
         });
-        prefix.chain(records_from(first_kept).cloned()).collect()
+        prefix.chain(records_from(first_kept).map(Arc::unwrap_or_clone)).collect()
     }
 
     /// The cursor's time and position.
@@ -351,7 +397,7 @@ impl Cursor {
         if record_count != self.timeline.len() || !(start..=end).contains(&self.position) {
             let is_listed = |position: &u64| {
                 let record = self.timeline.record(*position);
-                record.is_some_and(|record| insight::event_row(&self.timeline, record).is_some())
+                record.is_some_and(|record| insight::event_row(&self.timeline, &record).is_some())
             };
             let end = (self.position..self.timeline.len()).find(is_listed).unwrap_or(self.timeline.len());
             self.listed_event_search =
@@ -409,6 +455,7 @@ impl Cursor {
 
         self.latest_event_time = insight::latest_event_time(&self.timeline, position);
         self.view_version += 1;
+        self.timeline.release_unused();
     }
 
     /// Takes the arrival times of messages in flight from later records. Real nodes cannot announce them.
@@ -456,7 +503,7 @@ impl Cursor {
     #[must_use]
     pub fn explain_selection(&self, selection: Option<Selection>, manual_crashes: &[(Time, NodeId)]) -> Insight {
         insight::explain_selection(
-            &self.timeline,
+            &self.timeline.reader(),
             &self.written_entries,
             &self.view,
             self.position,
@@ -517,12 +564,13 @@ impl Cursor {
             {
                 recent.decided.push((index, term, at));
             }
-            recent.losses.extend(Loss::from_record(record, &self.timeline));
+            recent.losses.extend(Loss::from_record(&record, &self.timeline));
         }
 
         if let Some((index, term, _)) = recent.decided.last() {
             let newest_first = (position.saturating_sub(MAX_RECENT_RECORDS)..position).rev();
-            let records = newest_first.filter_map(|earlier_position| self.timeline.record(earlier_position));
+            let reader = self.timeline.reader();
+            let records = newest_first.filter_map(|earlier_position| reader.record(earlier_position));
             recent.support = commit_support(records, &self.view, *index, *term);
         }
         recent

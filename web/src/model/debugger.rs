@@ -118,7 +118,7 @@ impl Player {
             Some(Selection::Node(_) | Selection::Link(..) | Selection::Entry(..) | Selection::Client(_)) | None => None,
         };
         let run = self.runs.inspected_mut();
-        list.index_next_chunk(&run.cursor.timeline, filter, *has_messages, run.is_live());
+        list.index_next_chunk(&run.cursor.timeline, filter, *has_messages);
         let is_partial_search = !filter.is_empty() && !run.is_live() && !run.is_finished;
         list.view.searched_until = is_partial_search.then(|| to_record_time(run.cursor.known_until));
         list.update_rows(&run.cursor.timeline, run.cursor.position, selected);

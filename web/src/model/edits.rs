@@ -14,12 +14,12 @@ use super::menu::MenuPage;
 use super::playing::{MAX_SIMULATED_SCRIPT, OPENING_LEAD_MS, SETTLING_TIME, SIMULATE_AHEAD, SeekTarget};
 use super::selection::{Selection, Tool, Views};
 use super::stepper::Stepper;
+use super::trace::Trace;
 use super::{Effect, Notice, Origin, Player};
 use crate::document::Document;
 use crate::scenarios::{self, papers};
 use crate::scene::motion::Micros;
 use crate::shared::Shared;
-use crate::source::file::Trace;
 use crate::words::attacks;
 
 /// The maximum undo depth. Each level stores a scenario.
@@ -242,13 +242,13 @@ impl Player {
         self.reset_controls_for(&scenario);
         self.playback.opening = None;
 
-        let end = trace.end();
+        let cursor = trace.take_cursor();
         let lead_time = self.playback.speed.span(OPENING_LEAD_MS);
         let run = self.run_mut();
         run.reset(Origin::Trace(trace.file), scenario);
         run.seek_target = None;
         run.is_finished = true;
-        run.cursor.push(trace.records, end);
+        run.cursor.replace_with(cursor);
         let opening_time = run.cursor.first_deadline().map_or(Micros::ZERO, |deadline| deadline - lead_time);
         self.seek_within_known(opening_time);
     }

@@ -18,9 +18,7 @@ pub const RENDERED_ROWS: usize = 64;
 /// The most rows in the list. Browsers limit the height of an element.
 const MAX_ROWS: usize = 100_000;
 /// The most records that one update examines.
-const CHUNK_RECORDS: u64 = 10_000;
-/// The most records of a live stream that wait to be indexed. Finding the cause of an older one is too slow.
-const MAX_LIVE_BACKLOG: u64 = 60_000;
+const CHUNK_RECORDS: u64 = 4_096;
 
 /// The records that match the search.
 #[derive(Default)]
@@ -83,7 +81,7 @@ pub struct ListedEvent {
 
 impl EventList {
     /// Indexes the next chunk of records, and forgets those that were dropped or replaced.
-    pub(super) fn index_next_chunk(&mut self, timeline: &Timeline, filter: &str, has_messages: bool, is_live: bool) {
+    pub(super) fn index_next_chunk(&mut self, timeline: &Timeline, filter: &str, has_messages: bool) {
         let dropped = timeline.dropped();
         let end = dropped + timeline.len();
         if end < self.indexed_until {
@@ -94,8 +92,7 @@ impl EventList {
             self.selected = None;
         }
 
-        let oldest = if is_live { end.saturating_sub(MAX_LIVE_BACKLOG).max(dropped) } else { dropped };
-        let chunk_start = self.indexed_until.max(oldest);
+        let chunk_start = self.indexed_until.max(dropped);
         if chunk_start > self.indexed_until {
             self.view.is_truncated = true;
         }
@@ -103,9 +100,10 @@ impl EventList {
         self.view.unindexed = end - self.indexed_until;
 
         let query = Query::parse(filter);
-        let lookup = |id| timeline.record(timeline.find(id)?);
+        let reader = timeline.reader();
+        let lookup = |id| reader.record_by_id(id);
         for position in chunk_start..self.indexed_until {
-            let Some(record) = timeline.record(position - dropped) else { break };
+            let Some(record) = reader.record(position - dropped) else { break };
             let is_message = matches!(record.body, Body::Sent { .. });
             let is_listed = match &query {
                 _ if is_message && !has_messages => false,
@@ -115,6 +113,10 @@ impl EventList {
             if is_listed {
                 self.matches.push(Match { position, at: record.at });
             }
+        }
+
+        if chunk_start < self.indexed_until {
+            timeline.release_unused();
         }
 
         // Forget the matches that the timeline has dropped, and those beyond `MAX_ROWS`.
@@ -199,6 +201,6 @@ fn format_row(timeline: &Timeline, position: u64) -> Option<ListedEvent> {
         );
         return Some(ListedEvent { position, at: record.at, text, is_headline: false });
     }
-    let event = event_row(timeline, record)?;
+    let event = event_row(timeline, &record)?;
     Some(ListedEvent { position, at: record.at, text: event.text, is_headline: event.headline })
 }

@@ -3,6 +3,8 @@
 //! A rejection takes its reason from the event of the node that rejected. At the end of a challenge's turn, an election
 //! or a request that nobody has rejected can also have failed, for lack of a quorum.
 
+use std::sync::Arc;
+
 use quorumscope_core::event::{Event, VoteRejection};
 use quorumscope_core::protocol::Outcome;
 use quorumscope_core::protocols::hybrid::rounds;
@@ -33,7 +35,7 @@ pub(super) fn recent_rejections(timeline: &Timeline, position: u64, view: &View)
 pub(super) fn rejections_after(start: Time, timeline: &Timeline, position: u64, view: &View) -> Vec<Failure> {
     let mut failures = Vec::new();
     for record in records_after(start, timeline, position) {
-        add_failure(&mut failures, record.node, rejection_in(record, view));
+        add_failure(&mut failures, record.node, rejection_in(&record, view));
     }
     failures
 }
@@ -53,7 +55,7 @@ pub(super) fn turn_failures(
     }
 
     for record in records_after(start, timeline, position) {
-        let failure = rejected_request(record).or_else(|| stalled_election(record, view, is_weakened));
+        let failure = rejected_request(&record).or_else(|| stalled_election(&record, view, is_weakened));
         add_failure(&mut failures, record.node, failure);
     }
     for operation in view.clients.values().filter_map(|client| client.operations.last()) {
@@ -65,7 +67,7 @@ pub(super) fn turn_failures(
 }
 
 /// The records after `start` and before `position`, newest first.
-fn records_after(start: Time, timeline: &Timeline, position: u64) -> impl Iterator<Item = &Record> {
+fn records_after(start: Time, timeline: &Timeline, position: u64) -> impl Iterator<Item = Arc<Record>> {
     let first = timeline.position_at(start).max(position.saturating_sub(MAX_SEARCHED_RECORDS));
     (first..position).rev().filter_map(|record_position| timeline.record(record_position))
 }

@@ -130,7 +130,7 @@ impl Laboratory {
         let cursor = &self.player.run().cursor;
         let start = cursor.timeline.position_at(previous_stage.time());
         let is_rejection = |position: &u64| {
-            cursor.timeline.record(*position).is_some_and(|record| is_breakpoint_hit(record, Some(rule), Some(node)))
+            cursor.timeline.record(*position).is_some_and(|record| is_breakpoint_hit(&record, Some(rule), Some(node)))
         };
         (start..cursor.position).find(is_rejection)
     }

@@ -15,13 +15,13 @@ use quorumscope_lab::presentation::explanation::{self, CausalLink, Explanation, 
 use quorumscope_lab::presentation::narrate::{self, Importance};
 use quorumscope_lab::presentation::state::replay_node_state;
 use quorumscope_lab::presentation::step::{StepInput, find};
-use quorumscope_lab::presentation::timeline::{Mark, MarkKind, Timeline};
+use quorumscope_lab::presentation::timeline::{Mark, MarkKind, Reader, Timeline};
 use quorumscope_lab::view::View;
 
 use super::selection::Selection;
 use crate::words::insight as words;
 
-/// Every log entry ever written, by index and term.
+/// The log entries that a replay of a node's state may need, by index and term.
 pub type WrittenEntries = LiteMap<(LogIndex, Term), Arc<Entry>>;
 
 /// The inspector's explanations of the selection.
@@ -97,8 +97,6 @@ pub struct EventRow {
 const SEARCH_LIMIT: u64 = 6_000;
 /// The limit for the list of recent events, and for the records around a commit.
 const SHORT_SEARCH_LIMIT: u64 = SEARCH_LIMIT / 10;
-/// The limit for the last record of a silent node.
-const SILENCE_SEARCH_LIMIT: u64 = SEARCH_LIMIT * 10;
 /// A live node records each heartbeat, so its state is considered stale after this many microseconds without a record.
 const SILENCE_THRESHOLD_US: u64 = 2_000_000;
 /// The maximum number of causes listed for an event.
@@ -109,7 +107,7 @@ const MAX_STEPS: usize = 5;
 /// Explains `selection` at a position. `manual_crashes` lists the crashes that the user requested.
 #[must_use]
 pub fn explain_selection(
-    timeline: &Timeline,
+    timeline: &Reader<'_>,
     written_entries: &WrittenEntries,
     view: &View,
     position: u64,
@@ -142,7 +140,7 @@ pub fn explain_selection(
         Some(Selection::Link(..) | Selection::Client(_)) | None => {}
     }
 
-    let lookup = |id: RecordId| record_by_id(timeline, id);
+    let lookup = |id: RecordId| timeline.record_by_id(id);
     if insight.chain.is_empty()
         && let Some(origin) = origin
         && let Some(chain) = explanation::causal_chain(origin, view.protocol_name(), lookup, &view.names)
@@ -155,14 +153,14 @@ pub fn explain_selection(
 /// Explains the last change of leader, if it concerns the selection.
 fn explain_leader_change(
     insight: &mut Insight,
-    timeline: &Timeline,
+    timeline: &Reader<'_>,
     view: &View,
     position: u64,
     selection: Option<Selection>,
 ) {
     let Some((old_leader, new_leader)) = leader_change(timeline, view, selection) else { return };
     let records = records_at_election(timeline, position, new_leader);
-    let lookup = |id: RecordId| record_by_id(timeline, id);
+    let lookup = |id: RecordId| timeline.record_by_id(id);
     if let Some(change) =
         leader::explain_leader_change(records, lookup, view.protocol_name(), old_leader, new_leader, &view.names)
     {
@@ -175,23 +173,23 @@ fn explain_leader_change(
 /// Explains a node's role and epoch, and lists its latest steps. Returns the record behind the first of these answers.
 fn explain_node(
     insight: &mut Insight,
-    timeline: &Timeline,
+    timeline: &Reader<'_>,
     view: &View,
     position: u64,
     node: NodeId,
     manual_crashes: &[(Time, NodeId)],
 ) -> Option<RecordId> {
-    let lookup = |id: RecordId| record_by_id(timeline, id);
+    let lookup = |id: RecordId| timeline.record_by_id(id);
     insight.attack = attack_state(timeline, position, node);
     insight.silent_since = silent_since(timeline, position, node);
     insight.rounds =
         (view.presentation().leader_rounds)(&mut newest_first(timeline, position, SEARCH_LIMIT), &lookup, view, node);
 
     // The reason why a node cannot vote may be older than the search window, so find it through the marks.
-    let epochs: Vec<&Record> = marked_records(timeline, position, MarkKind::Epoch).collect();
-    let mut crashes: Vec<&Record> = marked_records(timeline, position, MarkKind::Crash).collect();
-    crashes.reverse();
-    let older_records = crashes.into_iter().chain(epochs.iter().rev().copied()).chain(timeline.record(0));
+    let mut epochs = marked_records(timeline, position, MarkKind::Epoch);
+    let crashes = marked_records(timeline, position, MarkKind::Crash).rev();
+    let first_record = core::iter::once(0).filter_map(|first| timeline.record(first));
+    let older_records = crashes.chain(epochs.clone().rev()).chain(first_record);
     let role = explain_role(newest_first(timeline, position, SEARCH_LIMIT).chain(older_records), lookup, view, node);
 
     let mut origin = None;
@@ -215,7 +213,7 @@ fn explain_node(
     }
 
     // The start of the epoch may be older than the search window, so find it through its mark.
-    if let Some(record) = epochs.last() {
+    if let Some(record) = epochs.next_back() {
         origin.get_or_insert(record.id);
         let answer = explanation::explain(record, view.protocol_name(), lookup, &view.names);
         insight.explanations.push(Explained { question: words::voters_question(view), answer, at: Some(record.at) });
@@ -232,7 +230,7 @@ fn explain_node(
 /// Explains why a node's entry at `index` is committed, or why it is not.
 fn explain_entry(
     insight: &mut Insight,
-    timeline: &Timeline,
+    timeline: &Reader<'_>,
     view: &View,
     position: u64,
     node: NodeId,
@@ -247,8 +245,8 @@ fn explain_entry(
 }
 
 /// Explains what happened in the record `id`.
-fn explain_record(insight: &mut Insight, timeline: &Timeline, view: &View, position: u64, id: RecordId) {
-    let lookup = |id: RecordId| record_by_id(timeline, id);
+fn explain_record(insight: &mut Insight, timeline: &Reader<'_>, view: &View, position: u64, id: RecordId) {
+    let lookup = |id: RecordId| timeline.record_by_id(id);
     let Some(record) = lookup(id) else { return };
     insight.explanations.push(Explained {
         question: words::EVENT_QUESTION.into(),
@@ -265,19 +263,14 @@ fn explain_record(insight: &mut Insight, timeline: &Timeline, view: &View, posit
     }
 }
 
-/// The record with this ID, if the timeline has it.
-pub(super) fn record_by_id(timeline: &Timeline, id: RecordId) -> Option<&Record> {
-    timeline.record(timeline.find(id)?)
-}
-
 /// At most `limit` records before the position `end`, newest first.
-fn newest_first(timeline: &Timeline, end: u64, limit: u64) -> impl Iterator<Item = &Record> {
+fn newest_first<'a>(timeline: &'a Reader<'_>, end: u64, limit: u64) -> impl Iterator<Item = &'a Record> {
     (end.saturating_sub(limit)..end).rev().filter_map(|position| timeline.record(position))
 }
 
 /// The previous and the current leader, if the change needs explaining: one of them is selected, or nothing is selected
 /// and leaders do not rotate.
-fn leader_change(timeline: &Timeline, view: &View, selection: Option<Selection>) -> Option<(NodeId, NodeId)> {
+fn leader_change(timeline: &Reader<'_>, view: &View, selection: Option<Selection>) -> Option<(NodeId, NodeId)> {
     let mut leaders = timeline.terms().iter().rev().filter(|band| band.from <= view.at).map(|band| band.leader);
     let new_leader = leaders.next().filter(|leader| view.leader() == Some(*leader))?;
     let old_leader = leaders.next().filter(|leader| *leader != new_leader)?;
@@ -292,17 +285,19 @@ fn leader_change(timeline: &Timeline, view: &View, selection: Option<Selection>)
 }
 
 /// The time of a node's last record before a position, if that was long before the newest record there.
-fn silent_since(timeline: &Timeline, position: u64, node: NodeId) -> Option<Time> {
+fn silent_since(timeline: &Reader<'_>, position: u64, node: NodeId) -> Option<Time> {
     let now = timeline.record(position.checked_sub(1)?)?.at;
-    // Skip `Dropped` records: the sender emits them, but with the receiver's node ID.
-    let is_from_node = |record: &&Record| record.node == Some(node) && !matches!(record.body, Body::Dropped { .. });
-    let last_record = newest_first(timeline, position, SILENCE_SEARCH_LIMIT).find(is_from_node)?;
+    let last_record = timeline.record(timeline.last_record_of(node, position)?)?;
     let silence = now - last_record.at;
     if silence.0 > SILENCE_THRESHOLD_US { Some(last_record.at) } else { None }
 }
 
 /// The records up to the moment at which a node last became leader before a position, newest first.
-fn records_at_election(timeline: &Timeline, position: u64, leader: NodeId) -> impl Iterator<Item = &Record> {
+fn records_at_election<'a>(
+    timeline: &'a Reader<'_>,
+    position: u64,
+    leader: NodeId,
+) -> impl Iterator<Item = &'a Record> {
     let now = position.checked_sub(1).and_then(|last| timeline.record(last)).map_or(Time(0), |record| record.at);
     let band = timeline.terms().iter().rfind(|band| band.leader == leader && band.from <= now);
     let election = band.map_or(0, |band| timeline.position_at(band.from).min(position));
@@ -310,14 +305,10 @@ fn records_at_election(timeline: &Timeline, position: u64, leader: NodeId) -> im
 }
 
 /// Returns the records around the commit of an entry, newest first, including entries committed with it.
-fn records_around_commit(timeline: &Timeline, index: LogIndex) -> impl Iterator<Item = &Record> {
+fn records_around_commit<'a>(timeline: &'a Reader<'_>, index: LogIndex) -> impl Iterator<Item = &'a Record> {
     /// The number of records after the decision that may belong to the same commit.
     const RECORDS_AFTER: u64 = 60;
-    let decides_entry =
-        |record: &&Record| matches!(record.body, Body::Decided { index: decided, .. } if decided == index);
-    let decision = marked_records(timeline, timeline.len(), MarkKind::Commit).find(decides_entry);
-    let position = decision.and_then(|record| timeline.find(record.id));
-    let end = position.map_or(0, |position| position + RECORDS_AFTER);
+    let end = timeline.decision(index).map_or(0, |position| position + RECORDS_AFTER);
     newest_first(timeline, end, SHORT_SEARCH_LIMIT)
 }
 
@@ -335,7 +326,7 @@ fn is_requested_crash(record: &Record, node: NodeId, at: Time) -> bool {
 }
 
 /// Returns the reason why a copy of a message has not been sent at `position`, or `None` if it has.
-fn unsent_reason(timeline: &Timeline, view: &View, position: u64, id: RecordId, copy: u32) -> Option<UnsentReason> {
+fn unsent_reason(timeline: &Reader<'_>, view: &View, position: u64, id: RecordId, copy: u32) -> Option<UnsentReason> {
     // A message that the network drops at once has no departure.
     let after_send = || timeline.find(id).map(|record| record + 1);
     let departure = timeline.departure(id, copy).or_else(after_send)?;
@@ -349,13 +340,17 @@ fn unsent_reason(timeline: &Timeline, view: &View, position: u64, id: RecordId, 
 }
 
 /// Returns the records of the marks of one kind before `position`, oldest first.
-fn marked_records(timeline: &Timeline, position: u64, kind: MarkKind) -> impl Iterator<Item = &Record> {
+fn marked_records<'a>(
+    timeline: &'a Reader<'_>,
+    position: u64,
+    kind: MarkKind,
+) -> impl DoubleEndedIterator<Item = &'a Record> + Clone {
     let marks = timeline.marks().iter().filter(move |mark| mark.kind == kind && mark.position <= position);
     marks.filter_map(|mark| timeline.record(mark.position.checked_sub(1)?))
 }
 
 /// Returns a node's current Byzantine behaviour. The latest command wins, and a node never becomes honest again.
-fn attack_state(timeline: &Timeline, position: u64, node: NodeId) -> Option<AttackState> {
+fn attack_state(timeline: &Reader<'_>, position: u64, node: NodeId) -> Option<AttackState> {
     let mut state: Option<AttackState> = None;
     for record in marked_records(timeline, position, MarkKind::Byzantine).filter(|record| record.node == Some(node)) {
         if let Body::BecameByzantine { attacks, against } = &record.body {
@@ -368,7 +363,8 @@ fn attack_state(timeline: &Timeline, position: u64, node: NodeId) -> Option<Atta
 
 /// The time of the latest record before `position` that appears in the event list or has a major mark, or else zero.
 pub(super) fn latest_event_time(timeline: &Timeline, position: u64) -> Time {
-    let mut recent_records = newest_first(timeline, position, SHORT_SEARCH_LIMIT);
+    let reader = timeline.reader();
+    let mut recent_records = newest_first(&reader, position, SHORT_SEARCH_LIMIT);
     if let Some(listed) = recent_records.find(|record| event_row(timeline, record).is_some()) {
         return listed.at;
     }
@@ -380,7 +376,8 @@ pub(super) fn latest_event_time(timeline: &Timeline, position: u64) -> Time {
 
 /// Returns the event list row for a record, if it has one.
 pub(super) fn event_row(timeline: &Timeline, record: &Record) -> Option<EventRow> {
-    let lookup = |id: RecordId| record_by_id(timeline, id);
+    let reader = timeline.reader();
+    let lookup = |id: RecordId| reader.record_by_id(id);
     let line = narrate::event_line(record, timeline.protocol(), lookup, timeline.names())?;
     Some(EventRow { id: record.id, at: record.at, text: line.text, headline: line.importance == Importance::Headline })
 }
@@ -410,7 +407,7 @@ mod tests {
         let mut timeline = run_five_nodes("3s", &steps.each_ref().map(|(at, step)| (*at, step.as_str())));
         let position = timeline.position_at(Time(1_900_000));
         let view = timeline.view_at(position).clone();
-        let insight = explain_selection(&timeline, &WrittenEntries::default(), &view, position, None, &[]);
+        let insight = explain_selection(&timeline.reader(), &WrittenEntries::default(), &view, position, None, &[]);
         let at = insight.explanations[0].at.expect("it has a time");
         assert!((1_500_000..1_900_000).contains(&at.0), "{:?}", insight.explanations);
     }

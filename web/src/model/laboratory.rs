@@ -12,11 +12,11 @@ use super::pair::PairAction;
 use super::selection::{Sheet, Views};
 use super::speed::Speed;
 use super::stepper::{StepAccess, StepAction};
+use super::trace::Trace;
 use super::{Action, Effect, Notice, Origin, Player, Preferences};
 use crate::document::Document;
 use crate::link::LinkContent;
 use crate::scenarios::{self, papers};
-use crate::source::file::Trace;
 use crate::source::{Capabilities, Request, Response};
 use crate::words::notice;
 
@@ -103,8 +103,8 @@ impl Laboratory {
             Action::Extension(extension, is_on) => return self.switch_extension(extension, is_on),
             Action::Guide(action) => return self.on_guide_action(action),
             Action::Pair(action) => return self.player.on_pair_action(action),
-            Action::Response(Response::Streamed { records, known_until, wire_bytes }) => {
-                self.on_live_records(records, known_until, wire_bytes, preferences);
+            Action::Response(Response::Streamed { records, known_until, heap_bytes }) => {
+                self.on_live_records(records, known_until, heap_bytes, preferences);
             }
             Action::Response(Response::Executed { at, .. }) if is_live => self.on_live_command_applied(at),
             // These are the steps of an older scenario.

@@ -25,6 +25,7 @@ pub mod event_list;
 pub mod extensions;
 mod failures;
 pub mod faults;
+mod gaps;
 pub mod guide;
 pub mod hint;
 pub mod home;
@@ -53,6 +54,7 @@ pub mod stepper;
 pub use quorumscope_figure::speed;
 #[cfg(test)]
 pub(crate) mod tests;
+pub mod trace;
 pub mod zoom;
 
 pub use action::{Action, Effect};

@@ -70,7 +70,9 @@ pub fn clients(props: &ClientsProps) -> Html {
 pub(super) fn latest_operations(view: &View) -> Vec<(ClientId, &OperationView)> {
     let clients = view.clients.iter().chain(view.tabs.clients.iter());
     let mut operations: Vec<_> = clients
-        .flat_map(|(id, client)| client.operations.iter().rev().take(MAX_OPERATIONS).map(|operation| (*id, operation)))
+        .flat_map(|(id, client)| {
+            client.operations.iter().rev().take(MAX_OPERATIONS).map(|operation| (*id, &**operation))
+        })
         .collect();
     small_sort::sort(&mut operations, |(_, a), (_, b)| a.invoked_at > b.invoked_at);
     operations

@@ -33,7 +33,10 @@ pub fn live_status((status, on_action): &(LiveStatus, Callback<Action>)) -> Html
             <b data-testid="playback">{ speed }</b>
             <p>
                 <span data-testid="episode">{ duration }</span>
-                if status.is_sampling { <small data-testid="sampling">{ words::SAMPLING }</small> }
+                <small>
+                    <span data-testid="history">{ words::history_length(status.history_seconds) }</span>
+                    if status.is_sampling { { " " }<span data-testid="sampling">{ words::SAMPLING }</span> }
+                </small>
             </p>
             if let Some(is_writing) = status.demo_client {
                 <button data-testid="demo-client" onclick={click_handler(on_action, Action::ToggleDemoClient)}>

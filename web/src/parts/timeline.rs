@@ -26,6 +26,7 @@ use crate::scene::motion::Micros;
 use crate::scene::ring::non_grey_hue;
 use crate::scene::ruler::{Ruler, label};
 use crate::shared::Shared;
+use crate::words::live::history_length;
 use crate::words::{marks as texts, time as words};
 
 /// The props of the timeline.
@@ -191,6 +192,7 @@ pub fn TimelineBar(props: &Props) -> Html {
                 <div id="time-menu" popover="auto">
                     { memoized(props.on_action.clone(), menu_items) }
                     <p class="quiet" data-testid="position">{ texts::position_label(props.position, props.marks.records) }</p>
+                    if props.following.is_some() { <p class="quiet">{ history_length(props.marks.duration_seconds) }</p> }
                 </div>
             </div>
         </>

@@ -67,9 +67,10 @@ impl Backlog {
         }
     }
 
-    /// Returns the records and their size on the wire.
-    pub(super) fn take(&mut self) -> (Vec<Record>, usize) {
-        (core::mem::take(&mut self.records), core::mem::take(&mut self.wire_bytes))
+    /// Returns the records.
+    pub(super) fn take(&mut self) -> Vec<Record> {
+        self.wire_bytes = 0;
+        core::mem::take(&mut self.records)
     }
 }
 
@@ -101,7 +102,6 @@ mod tests {
         backlog.take();
         let deliveries = [61, 62, 63].map(|seconds| push(&mut backlog, seconds, 3_000.0));
         assert_eq!(deliveries, [Delivery::After(2_000), Delivery::Scheduled, Delivery::Now]);
-        let (records, wire_bytes) = backlog.take();
-        assert_eq!((records.len(), wire_bytes), (3, 30));
+        assert_eq!(backlog.take().len(), 3);
     }
 }

@@ -4,58 +4,54 @@
 //! can run its scenario again if it has one. The first use fetches the module that reads and writes the format
 //! (`src/bin/quorumscope_traces.rs`).
 
-use js_sys::Uint8Array;
+use core::cell::Cell;
+use std::rc::Rc;
+
 use quorumscope_core::record::Record;
-use quorumscope_core::types::Time;
 use quorumscope_lab::view::View;
 use wasm_bindgen::prelude::*;
+use web_sys::File;
 
 use crate::words::notice;
 
-/// The maximum file size that the page opens: a few minutes of records, which fit in a browser tab's memory.
-pub const MAX_BYTES: f64 = 64e6;
+/// The maximum size of a trace that the page opens. A timeline holds about that many records.
+const MAX_BYTES: f64 = 1e9;
 
-/// The maximum number of records in a saved file. At about 240 bytes each, the file stays below `MAX_BYTES`.
+/// The maximum number of records in a saved file, which the page builds in memory. Each takes about 240 bytes.
 pub const MAX_RECORDS: u64 = 200_000;
 
 #[wasm_bindgen(raw_module = "./traces.js")]
 extern "C" {
     #[wasm_bindgen(catch)]
-    async fn read(text: &str) -> Result<JsValue, JsValue>;
+    async fn read(file: &File, on_records: &Closure<dyn FnMut(Vec<u8>)>) -> Result<JsValue, JsValue>;
     #[wasm_bindgen(catch)]
     async fn write(protocol: &str, name: &str, scenario: &str, records: &[u8]) -> Result<JsValue, JsValue>;
 }
 
-/// A recorded run, loaded from a trace file.
-#[derive(Clone, Debug, PartialEq)]
-pub struct Trace {
-    /// The file's name.
-    pub file: String,
-    /// The run's scenario as TOML. Empty if the file has none.
-    pub scenario: String,
-    /// The records, in order.
-    pub records: Vec<Record>,
-}
-
-impl Trace {
-    /// Reads and checks a file.
-    ///
-    /// # Errors
-    /// The first error in the file, with its name and the line, or a failure to fetch the module.
-    pub async fn read(file: String, text: &str) -> Result<Self, String> {
-        let bytes = read(text).await.map_err(|error| match error.as_string() {
-            Some(problem) => format!("{file}, {problem}."),
-            None => load_error_notice(&error).into(),
-        })?;
-        let (scenario, records) =
-            postcard::from_bytes(&Uint8Array::from(bytes).to_vec()).map_err(|error| format!("{file}: {error}."))?;
-        Ok(Self { file, scenario, records })
+/// Reads and checks a file piece by piece, and passes its records to `on_records`. Returns the run's scenario as TOML,
+/// which is empty if the file has none.
+///
+/// # Errors
+/// The first error in the file, with its name and the line, or a failure to fetch the module.
+pub async fn read_trace(file: &File, mut on_records: impl FnMut(Vec<Record>) + 'static) -> Result<String, String> {
+    if file.size() > MAX_BYTES {
+        return Err(notice::unreadable_file(&file.name(), notice::TRACE_TOO_LARGE));
     }
-
-    /// Returns the time of the last record.
-    #[must_use]
-    pub fn end(&self) -> Time {
-        self.records.iter().map(|record| record.at).max().unwrap_or_default()
+    let decoding_error = Rc::new(Cell::new(None));
+    let on_bytes = {
+        let decoding_error = Rc::clone(&decoding_error);
+        Closure::new(move |bytes: Vec<u8>| match postcard::from_bytes(&bytes) {
+            Ok(records) => on_records(records),
+            Err(error) => decoding_error.set(Some(error)),
+        })
+    };
+    let scenario = read(file, &on_bytes).await.map_err(|error| match error.as_string() {
+        Some(problem) => format!("{}, {problem}.", file.name()),
+        None => load_error_notice(&error).into(),
+    })?;
+    match decoding_error.take() {
+        Some(error) => Err(format!("{}: {error}.", file.name())),
+        None => Ok(scenario.as_string().unwrap_or_default()),
     }
 }
 

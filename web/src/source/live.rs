@@ -217,9 +217,9 @@ fn on_frame(frame: Frame, wire_bytes: usize, state: &Rc<RefCell<ConnectionState>
 
 fn deliver_backlog(state: &RefCell<ConnectionState>, respond: &Callback<Response>) {
     let known_until = state.borrow().known_until;
-    let (records, wire_bytes) = state.borrow_mut().backlog.take();
+    let records = state.borrow_mut().backlog.take();
     if !records.is_empty() {
-        respond.emit(Response::Streamed { records, known_until, wire_bytes });
+        respond.emit(Response::Streamed { records, known_until, heap_bytes: crate::heap::allocated_bytes() });
     }
 }
 

@@ -129,8 +129,8 @@ pub enum Response {
         records: Vec<Record>,
         /// Every record up to this time is known now.
         known_until: Time,
-        /// The total size of the frames that held the records.
-        wire_bytes: usize,
+        /// The bytes that the page has allocated, including these records.
+        heap_bytes: usize,
     },
 }
 

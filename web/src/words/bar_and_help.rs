@@ -96,6 +96,8 @@ pub mod notice {
     use quorumscope_core::record::{Command, Names};
     use quorumscope_core::types::Time;
 
+    /// Why a trace cannot be opened.
+    pub const TRACE_TOO_LARGE: &str = "it is larger than 1 GB";
     /// The link was copied.
     pub const COPIED: &str = "Link copied. It opens this run at this moment.";
     /// The link could not be copied.

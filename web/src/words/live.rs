@@ -50,6 +50,12 @@ pub fn connection_ended(last: Time) -> String {
     format!("The connection ended at {}. You can still rewind through the recording.", format_time(last))
 }
 
+/// How far back the page's recording of a live cluster reaches.
+#[must_use]
+pub fn history_length(seconds: u64) -> String {
+    if seconds < 120 { format!("History: {seconds} s.") } else { format!("History: {} min.", seconds / 60) }
+}
+
 /// Warning shown while the cursor is in a gap in the records.
 #[must_use]
 pub fn gap_warning((from, to): (Time, Time)) -> String {

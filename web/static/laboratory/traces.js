@@ -23,12 +23,12 @@ const load = async () => {
 };
 /**
  * @template T
- * @param {(traces: typeof Traces) => T} call
+ * @param {(traces: typeof Traces) => T | Promise<T>} call
  */
 const withModule = async (call) => {
   try {
     module ??= load();
-    return call(await module);
+    return await call(await module);
   } catch (error) {
     // An error in the file is a string. Any other error means that the module has failed.
     if (typeof error !== "string") module = undefined;
@@ -36,8 +36,31 @@ const withModule = async (call) => {
   }
 };
 
-/** @param {string} text */
-export const read = (text) => withModule((traces) => traces.read(text));
+/** The page draws between two pieces of a file. */
+const PIECE_BYTES = 1 << 20;
+
+/**
+ * Passes the encoded records of each piece of `file` to `onRecords`, and returns the file's scenario.
+ *
+ * @param {File} file
+ * @param {(records: Uint8Array) => void} onRecords
+ */
+export const read = (file, onRecords) =>
+  withModule(async (traces) => {
+    const reader = new traces.TraceReader();
+    const decoder = new TextDecoder();
+    try {
+      for (let start = 0; start < file.size; start += PIECE_BYTES) {
+        const piece = file.slice(start, start + PIECE_BYTES);
+        const bytes = await piece.arrayBuffer().catch(() => Promise.reject("the browser cannot read it"));
+        const isLast = start + PIECE_BYTES >= file.size;
+        onRecords(reader.read(decoder.decode(bytes, { stream: !isLast }), isLast));
+      }
+      return reader.finish();
+    } finally {
+      reader.free();
+    }
+  });
 /** @type {(protocol: string, name: string, scenario: string, records: Uint8Array) => Promise<string>} */
 export const write = (protocol, name, scenario, records) => {
   // `records` is a view of the page's memory. It becomes invalid if that memory grows while the module loads.

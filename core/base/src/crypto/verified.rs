@@ -81,6 +81,13 @@ impl SignatureCache {
         Ok(())
     }
 
+    /// Caches a claim without verifying it. The caller must have made the signature itself.
+    pub fn insert_own(&mut self, claim: &SignatureCheck) {
+        if self.capacity > 0 {
+            self.insert(cache_key(claim));
+        }
+    }
+
     /// Returns the cache statistics.
     #[must_use]
     pub fn stats(&self) -> CacheStats {

@@ -221,7 +221,7 @@ pub(super) fn collect_rounds(timeline: &Timeline, positions: Range<u64>) -> Vec<
     let mut scan = MessageScan::default();
     for position in positions {
         if let Some(record) = timeline.record(position) {
-            scan.observe(position, record);
+            scan.observe(position, &record);
         }
     }
     scan.scanned.retain(|scanned| scanned.message.end.is_some());

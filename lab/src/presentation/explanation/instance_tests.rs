@@ -27,7 +27,8 @@ fn hybrid_texts_never_show_raw_terms() {
     run.run_to_end();
     let mut timeline = Timeline::default();
     timeline.push(run.take_records());
-    let lookup = |id| timeline.find(id).and_then(|position| timeline.record(position));
+    let timeline = timeline.reader();
+    let lookup = |id| timeline.record_by_id(id);
 
     // Check the texts of every record.
     let mut checked_texts = 0;

@@ -45,7 +45,7 @@ impl Recording {
     }
 
     fn explain(&self, record: &Record) -> Explanation {
-        explain(record, self.timeline.protocol(), |id| self.timeline.record(self.timeline.find(id)?), Names::NONE)
+        explain(record, self.timeline.protocol(), |id| self.records.get(self.timeline.find(id)? as usize), Names::NONE)
     }
 
     fn final_view(&mut self) -> View {

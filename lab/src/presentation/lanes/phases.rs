@@ -3,6 +3,8 @@
 //! A phase begins when the first honest node reports it, and ends when the first one reports the next. Each protocol
 //! names its phases in a `Track`, and its `describe` function maps events to phases.
 
+use std::sync::Arc;
+
 use quorumscope_core::record::{Body, Record};
 use quorumscope_core::types::{Term, Time};
 
@@ -86,12 +88,12 @@ impl PhaseStep {
 }
 
 /// Builds the rounds of these records, omitting those that ended before `from`.
-pub(super) fn collect_rounds<'a>(records: impl Iterator<Item = &'a Record>, from: Time) -> Vec<Round> {
+pub(super) fn collect_rounds(records: impl Iterator<Item = Arc<Record>>, from: Time) -> Vec<Round> {
     /// A step advances only this many of the newest rounds. Older ones are complete or stuck.
     const MAX_OPEN_ROUNDS: usize = 64;
     let mut tracked_rounds: Vec<(PhaseStep, Round)> = Vec::new();
     for record in records {
-        let Some(step) = PhaseStep::from_record(record) else { continue };
+        let Some(step) = PhaseStep::from_record(&record) else { continue };
         let phase = step.track.phases.get(step.phase).map(|name| Phase { name, from: record.at, to: None });
 
         // The first phase opens a round.

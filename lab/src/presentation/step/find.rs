@@ -1,9 +1,11 @@
 //! Finds steps in a timeline. A step is identified by the position of the record that began it.
 
+use std::sync::Arc;
+
 use quorumscope_core::record::{Body, Record};
 use quorumscope_core::types::{NodeId, RecordId};
 
-use crate::presentation::timeline::Timeline;
+use crate::presentation::timeline::{Reader, Timeline};
 
 /// The most records that are searched for the end of a message's flight.
 const MAX_FLIGHT_RECORDS: u64 = 100_000;
@@ -41,7 +43,8 @@ pub fn step_containing(timeline: &Timeline, position: u64) -> Option<u64> {
     let step_position = if !record.evaluations.is_empty() {
         position
     } else if matches!(record.body, Body::Delivered { .. }) {
-        let is_request = |next: &Record| next.cause == Some(record.id) && matches!(next.body, Body::Proposed { .. });
+        let is_request =
+            |next: Arc<Record>| next.cause == Some(record.id) && matches!(next.body, Body::Proposed { .. });
         (position..position + MAX_INTERLEAVED_RECORDS).find(|next| timeline.record(*next).is_some_and(is_request))?
     } else if matches!(
         record.body,
@@ -62,13 +65,18 @@ pub(super) fn delivery_of_request(timeline: &Timeline, first: &Record) -> Option
     }
     let position = timeline.find(first.cause?)?;
     let Body::Delivered { message } = timeline.record(position)?.body else { return None };
-    let is_client_request = matches!(super::find_record(timeline, message)?.body, Body::RequestSent { .. });
+    let is_client_request = matches!(timeline.record(timeline.find(message)?)?.body, Body::RequestSent { .. });
     if is_client_request { Some(position) } else { None }
 }
 
 /// The node's latest step in each handler before `position`, newest first, and at most `max_steps` of them.
 #[must_use]
-pub fn latest_steps_of_node(timeline: &Timeline, position: u64, node: NodeId, max_steps: usize) -> Vec<&Record> {
+pub fn latest_steps_of_node<'a>(
+    timeline: &'a Reader<'_>,
+    position: u64,
+    node: NodeId,
+    max_steps: usize,
+) -> Vec<&'a Record> {
     let mut seen_handlers: Vec<&str> = Vec::new();
     let mut steps = Vec::new();
     for candidate in (position.saturating_sub(MAX_RECENT_RECORDS)..position).rev() {

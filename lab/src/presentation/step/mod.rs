@@ -14,7 +14,7 @@ use quorumscope_core::types::{NodeId, RecordId, Time};
 
 use super::circumstances::is_manual_timeout;
 use super::explanation::explain;
-use super::timeline::Timeline;
+use super::timeline::{Reader, Timeline};
 use super::view_model::{self, Glyph};
 use crate::text::text;
 pub use rules::{Compared, ComparedEntries, RuleRow};
@@ -97,18 +97,15 @@ pub struct SentMessage {
     pub after_write: Option<u64>,
 }
 
-fn find_record(timeline: &Timeline, id: RecordId) -> Option<&Record> {
-    timeline.record(timeline.find(id)?)
-}
-
 impl Step {
     /// Describes the step that begins with the record at `position`. Returns `None` if the record has no known node,
     /// or if the protocol has no paper.
     pub fn starting_at(timeline: &mut Timeline, position: u64) -> Option<Self> {
         let paper = timeline.protocol().paper()?;
-        let first_record = timeline.record(position)?.clone();
+        let first_record = timeline.record(position)?;
         let node = first_record.node?;
         let delivery = find::delivery_of_request(timeline, &first_record);
+        let reader = timeline.reader();
         let mut step = Self {
             id: first_record.id,
             position,
@@ -118,7 +115,7 @@ impl Step {
             node,
             names: timeline.names().clone(),
             is_byzantine: false,
-            is_manual_timeout: is_manual_timeout(&first_record, &|id| find_record(timeline, id)),
+            is_manual_timeout: is_manual_timeout(&first_record, &|id| reader.record_by_id(id)),
             byzantine_voter_count: None,
             input: StepInput::from_first_record(timeline, &first_record),
             rules: Vec::new(),
@@ -129,7 +126,8 @@ impl Step {
             effects: Vec::new(),
             sent: Vec::new(),
         };
-        step.add_effects(timeline);
+        step.add_effects(&reader);
+        drop(reader);
 
         let view = &timeline.view_at(step.before).clone();
         let view_after = timeline.view_at(step.after);
@@ -154,7 +152,7 @@ impl Step {
     }
 
     /// Collects the records that the step has caused, up to the node's next input.
-    fn add_effects(&mut self, timeline: &Timeline) {
+    fn add_effects(&mut self, timeline: &Reader<'_>) {
         for position in self.position + 1..self.position + MAX_RECORDS {
             let Some(record) = timeline.record(position) else { break };
             // All records of a simulation have one origin. A live node is the origin of its own.
@@ -174,7 +172,7 @@ impl Step {
             }
 
             let sentence =
-                || explain(record, timeline.protocol(), |id| find_record(timeline, id), timeline.names()).sentence;
+                || explain(record, timeline.protocol(), |id| timeline.record_by_id(id), timeline.names()).sentence;
             if let Body::Sent { to, message, after } = &record.body {
                 let after_write = after.map(|write_id| write_id.sequence);
                 self.sent.push(SentMessage {
@@ -199,9 +197,11 @@ impl StepInput {
     /// Describes the input of the step that `first_record` began.
     #[must_use]
     pub fn from_first_record(timeline: &Timeline, first_record: &Record) -> Self {
-        let delivery = find::delivery_of_request(timeline, first_record).and_then(|position| timeline.record(position));
+        let timeline = timeline.reader();
+        let delivery =
+            find::delivery_of_request(&timeline, first_record).and_then(|position| timeline.record(position));
         if let Body::Delivered { message: id } = delivery.unwrap_or(first_record).body
-            && let Some(sent) = find_record(timeline, id)
+            && let Some(sent) = timeline.record_by_id(id)
         {
             if let Body::Sent { message, .. } = &sent.body {
                 let display = view_model::peer_message_display(message, timeline.names());

@@ -1,8 +1,11 @@
 //! HotStuff's features and settings.
 
+use std::sync::Arc;
+
 pub use quorumscope_core::protocols::hotstuff::Settings;
 use quorumscope_core::protocols::hotstuff::{Config, Message};
 use quorumscope_core::record::Role;
+use quorumscope_core::replica::Signers;
 use quorumscope_core::types::TimeDelta;
 
 use crate::protocols::pbft::setup::epoch_kind;
@@ -64,8 +67,8 @@ impl Configure for Settings {
         ["view_timeout", "fetch_retry", "snapshot_log_bytes"].contains(&key)
     }
 
-    fn configure(&self, setup: &Setup) -> AnyConfig {
-        let config = Config::new(CLUSTER, setup.voters.clone(), setup.signers(), setup.rules);
+    fn configure(&self, setup: &Setup, signers: Arc<dyn Signers>) -> AnyConfig {
+        let config = Config::new(CLUSTER, setup.voters.clone(), signers, setup.rules);
         AnyConfig::HotStuff(Config { settings: *self, ..config })
     }
 

@@ -1,8 +1,11 @@
 //! The hybrid's features and settings.
 
+use std::sync::Arc;
+
 pub use quorumscope_core::protocols::hybrid::Settings;
 use quorumscope_core::protocols::hybrid::{Config, Message, rounds, threat};
 use quorumscope_core::record::Role;
+use quorumscope_core::replica::Signers;
 use quorumscope_core::types::TimeDelta;
 
 use crate::check::liveness::allow_for_protocol_switch;
@@ -86,10 +89,10 @@ impl Configure for Settings {
         self.bft.may_differ(key)
     }
 
-    fn configure(&self, setup: &Setup) -> AnyConfig {
+    fn configure(&self, setup: &Setup, signers: Arc<dyn Signers>) -> AnyConfig {
         let mut settings = self.clone();
         settings.bft.voters.clone_from(&setup.voters);
-        AnyConfig::Hybrid(Config { settings, rules: setup.rules, signers: setup.signers(), epoch: None })
+        AnyConfig::Hybrid(Config { settings, rules: setup.rules, signers, epoch: None })
     }
 
     fn keeps_voting(&self) -> bool {

@@ -1,8 +1,11 @@
 //! The features and settings of Multi-Paxos.
 
+use std::sync::Arc;
+
 pub use quorumscope_core::protocols::paxos::Settings;
 use quorumscope_core::protocols::paxos::{Body, Config, Message};
 use quorumscope_core::record::Role;
+use quorumscope_core::replica::Signers;
 use quorumscope_core::types::TimeDelta;
 
 use crate::protocols::{Configure, Feature, ProtocolSpec, SettingField};
@@ -82,7 +85,7 @@ impl Configure for Settings {
         key != "window"
     }
 
-    fn configure(&self, setup: &Setup) -> AnyConfig {
+    fn configure(&self, setup: &Setup, _: Arc<dyn Signers>) -> AnyConfig {
         AnyConfig::Paxos(Config { voters: setup.voters.clone(), settings: *self, rules: setup.rules })
     }
 

@@ -1,8 +1,11 @@
 //! PBFT's features and settings.
 
+use std::sync::Arc;
+
 pub use quorumscope_core::protocols::pbft::Settings;
 use quorumscope_core::protocols::pbft::{Config, Message};
 use quorumscope_core::record::Role;
+use quorumscope_core::replica::Signers;
 use quorumscope_core::replica::epoch;
 use quorumscope_core::types::{NodeId, TimeDelta};
 
@@ -62,9 +65,9 @@ impl Configure for Settings {
         ["request_timeout", "retransmit", "idle_status", "snapshot_log_bytes"].contains(&key)
     }
 
-    fn configure(&self, setup: &Setup) -> AnyConfig {
+    fn configure(&self, setup: &Setup, signers: Arc<dyn Signers>) -> AnyConfig {
         let settings = Self { voters: setup.voters.clone(), ..self.clone() };
-        AnyConfig::Pbft(Config { settings, rules: setup.rules, signers: setup.signers(), epoch: None })
+        AnyConfig::Pbft(Config { settings, rules: setup.rules, signers, epoch: None })
     }
 
     /// Under the paper's rule, a replica that times out alone stays in the next view until the others follow (§4.5.2).

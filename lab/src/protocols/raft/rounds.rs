@@ -104,7 +104,8 @@ mod tests {
         timeline.push(run.take_records());
         let view = run.simulation().view();
         let leader = view.leader().expect("there is a leader");
-        let lookup = |id| timeline.find(id).and_then(|index| timeline.record(index));
+        let timeline = timeline.reader();
+        let lookup = |id| timeline.record_by_id(id);
         let newest_first = (0..timeline.len()).rev().filter_map(|index| timeline.record(index));
         let leader_rounds = heartbeat_rounds(newest_first, lookup, &view, leader).expect("it leads");
         (leader_rounds, view)

@@ -1,8 +1,11 @@
 //! Raft's features and settings.
 
+use std::sync::Arc;
+
 use quorumscope_core::protocol::ReadConsistency;
 use quorumscope_core::protocols::raft::{Config, Message, Profile};
 use quorumscope_core::record::Role;
+use quorumscope_core::replica::Signers;
 use quorumscope_core::rules::Switches;
 use quorumscope_core::types::{NodeId, TimeDelta};
 
@@ -160,7 +163,7 @@ impl Configure for Settings {
         true
     }
 
-    fn configure(&self, setup: &Setup) -> AnyConfig {
+    fn configure(&self, setup: &Setup, _: Arc<dyn Signers>) -> AnyConfig {
         let voters = setup.voters.clone();
         let zones = setup.zones.clone();
         AnyConfig::Raft(Config { voters, zones, rules: setup.rules, ..self.config.clone() })

@@ -38,6 +38,8 @@ pub(super) struct DrivenNode {
     /// The calls that await a response.
     pub(super) calls: Vec<usize>,
     pub(super) next_sweep: MonoTime,
+    /// Whether an event for the driver's deadline is scheduled.
+    pub(super) has_timer: bool,
     /// Whether the node needs a turn.
     pub(super) has_input: bool,
     /// The record of the latest input, as the cause of the driver's actions.
@@ -78,6 +80,7 @@ impl DrivenNode {
             buffered: Vec::new(),
             calls: Vec::new(),
             next_sweep: MonoTime(0),
+            has_timer: false,
             has_input: false,
             cause: node.timer_cause,
         }

@@ -61,6 +61,10 @@ enum DriverEvent {
     Sweep {
         node: usize,
     },
+    /// A driver's deadline has passed.
+    Deadline {
+        node: usize,
+    },
     Packet {
         node: usize,
         from: NodeId,
@@ -158,6 +162,10 @@ impl Drivers {
                 DriverInput::Executed { name, log_time } => self.on_executed(world, name, log_time),
                 DriverInput::Timer => match self.scheduled_events.pop() {
                     Some((_, DriverEvent::Sweep { node })) => self.on_sweep_timer(world, node),
+                    Some((_, DriverEvent::Deadline { node })) => {
+                        self.nodes[node].has_timer = false;
+                        self.nodes[node].has_input = true;
+                    }
                     Some((_, DriverEvent::Packet { node, from, packet })) => {
                         self.on_packet_arrived(world, node, from, packet)
                     }
@@ -184,6 +192,13 @@ impl Drivers {
         self.handle_outputs(world, index);
         let node = &mut self.nodes[index];
         node.has_input |= node.driver.has_unsubmitted();
+        if let Some(deadline) = node.driver.next_deadline()
+            && !node.has_timer
+        {
+            node.has_timer = true;
+            let at = world.nodes[index].clock.time_of(deadline).max(Time(world.now.0 + 1));
+            self.schedule(world, at, DriverEvent::Deadline { node: index });
+        }
     }
 
     fn on_sweep_timer(&mut self, world: &mut World, index: usize) {

@@ -120,7 +120,8 @@ impl Loss {
     /// Returns the dropped message that `record` reports, if any.
     #[must_use]
     pub fn from_record(record: &Record, timeline: &Timeline) -> Option<Self> {
-        Self::with_lookup(record, |id| timeline.record(timeline.find(id)?))
+        let reader = timeline.reader();
+        Self::with_lookup(record, |id| reader.record_by_id(id))
     }
 
     /// Like [`from_record`](Self::from_record), with `find` to look up the record that sent the message.

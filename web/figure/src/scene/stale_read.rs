@@ -195,7 +195,7 @@ mod tests {
     fn is_stale(history: &[&OperationView]) -> bool {
         let mut view = View::default();
         for (id, operation) in (1..).zip(history) {
-            view.clients.insert(ClientId(id), ClientView { operations: vec![(*operation).clone()] });
+            view.clients.insert(ClientId(id), ClientView { operations: vec![(*operation).clone().into()] });
         }
         find(&view).is_some()
     }

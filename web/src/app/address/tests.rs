@@ -19,8 +19,8 @@ use crate::model::home::HomeAction;
 use crate::model::pair::CompareWith;
 use crate::model::selection::{Selection, Sheet};
 use crate::model::speed::Speed;
+use crate::model::trace::Trace;
 use crate::scene::motion::{Micros, Pace};
-use crate::source::file::Trace;
 use crate::source::simulation::Engine;
 use crate::source::{Capabilities, Request, Response};
 use crate::sweep;
@@ -166,7 +166,10 @@ fn tiny_lesson() -> Lesson {
 fn tiny_trace() -> Trace {
     let mut run = Run::new(&tiny_scenario(9)).expect("it runs");
     run.run_to_end();
-    Trace { file: "tiny.qs-trace".into(), scenario: tiny_scenario(9).to_toml(), records: run.take_records() }
+    let mut trace = Trace::new("tiny.qs-trace".into());
+    trace.scenario = tiny_scenario(9).to_toml();
+    trace.push(run.take_records());
+    trace
 }
 
 fn crash(node: u32) -> Action {

@@ -1,50 +1,27 @@
 //! Prepares a live stream's records for the timeline, and bounds their memory.
 
-use std::collections::VecDeque;
-
 use quorumscope_core::record::{Body, Record};
 use quorumscope_core::types::{Time, TimeDelta};
 
-/// The maximum estimated size of the retained records.
-pub(super) const MAX_BYTES: u64 = 384 << 20;
-/// Records are dropped in segments of this size, because each drop takes time in proportion to the whole timeline.
-const SEGMENT_BYTES: u64 = MAX_BYTES / 16;
-/// The estimated fixed size of a record, including its share of the keyframes.
-const RECORD_BYTES: u64 = 400;
-/// The estimated ratio of the size of a record's contents to their size on the wire.
-const WIRE_TO_MEMORY_RATIO: u64 = 4;
-
-/// The count and estimated size of consecutive records that are dropped together.
-#[derive(Default)]
-struct Segment {
-    records: usize,
-    bytes: u64,
-}
+/// The maximum growth of the page's heap since the stream began. It includes keyframes, captions and the nodes' logs.
+pub(super) const MAX_BYTES: usize = 72 << 20;
+/// At least this share of the records is dropped at once, because each drop takes time in proportion to all of them.
+const MIN_DROPPED_SHARE: f64 = 1.0 / 8.0;
+/// The history keeps this many records even beyond `MAX_BYTES`, in case the nodes' logs take that much by themselves.
+const MIN_RECORDS: u64 = 256;
 
 /// Tracks the size and the latest time of the retained records.
 #[derive(Default)]
 pub(super) struct History {
-    /// The full segments, oldest first.
-    segments: VecDeque<Segment>,
-    open_segment: Segment,
+    /// The smallest size of the heap so far. `None` before the first records.
+    other_bytes: Option<usize>,
     latest_time: Time,
     last_departure: Option<Time>,
 }
 
 impl History {
-    /// Accounts for the next records, whose frames had `wire_bytes` in total.
-    pub(super) fn push(&mut self, records: &mut [Record], wire_bytes: usize) {
-        self.open_segment.records += records.len();
-        self.open_segment.bytes += RECORD_BYTES * records.len() as u64 + WIRE_TO_MEMORY_RATIO * wire_bytes as u64;
-        // Evaluations expand far more than other contents.
-        for evaluation in records.iter().flat_map(|record| &record.evaluations) {
-            let operand_bytes = size_of_val(evaluation.operands.as_slice());
-            self.open_segment.bytes += (size_of_val(evaluation) + operand_bytes) as u64;
-        }
-
-        if self.open_segment.bytes >= SEGMENT_BYTES {
-            self.segments.push_back(core::mem::take(&mut self.open_segment));
-        }
+    /// Makes the times of the next records fit for drawing.
+    pub(super) fn adjust_times(&mut self, records: &mut [Record]) {
         for record in records {
             self.adjust_time(record);
         }
@@ -67,17 +44,39 @@ impl History {
         self.latest_time
     }
 
-    /// Forgets the oldest records beyond `MAX_BYTES`, and returns their number.
-    pub(super) fn evict(&mut self) -> usize {
-        let full_segment_bytes: u64 = self.segments.iter().map(|segment| segment.bytes).sum();
-        let mut retained_bytes = full_segment_bytes + self.open_segment.bytes;
-        let mut evicted_records = 0;
-        while retained_bytes > MAX_BYTES
-            && let Some(oldest) = self.segments.pop_front()
-        {
-            retained_bytes -= oldest.bytes;
-            evicted_records += oldest.records;
+    /// How many of the `record_count` retained records to drop, if the page has allocated `heap_bytes`.
+    pub(super) fn records_to_drop(&mut self, record_count: u64, heap_bytes: usize) -> usize {
+        let other_bytes = self.other_bytes.map_or(heap_bytes, |other_bytes| other_bytes.min(heap_bytes));
+        self.other_bytes = Some(other_bytes);
+        let history_bytes = heap_bytes - other_bytes;
+        if history_bytes <= MAX_BYTES {
+            return 0;
         }
-        evicted_records
+
+        let excess_share = (history_bytes - MAX_BYTES) as f64 / history_bytes as f64;
+        let count = (record_count as f64 * excess_share.max(MIN_DROPPED_SHARE)) as u64;
+        count.min(record_count.saturating_sub(MIN_RECORDS)) as usize
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn history_stays_within_budget_beside_other_data() {
+        const RECORD_BYTES: usize = 1_000;
+        let mut history = History::default();
+        let mut record_count = 0;
+        let mut stream_beside = |other_bytes: usize| {
+            for _ in 0..1_000 {
+                record_count += 500;
+                record_count -= history.records_to_drop(record_count as u64, other_bytes + record_count * RECORD_BYTES);
+            }
+            record_count
+        };
+        let bytes = stream_beside(100 << 20) * RECORD_BYTES;
+        assert!((MAX_BYTES * 3 / 4..MAX_BYTES * 9 / 8).contains(&bytes), "{bytes}");
+        assert_eq!(stream_beside(400 << 20), MIN_RECORDS as usize);
     }
 }

@@ -3,10 +3,9 @@
 //! Real nodes elect a leader within one frame. `slow_motion` finds such periods in the stream, `pacer` decides which of
 //! them to replay, and `time_map` spreads a replay over its messages. Only the cursor is slowed, never a node.
 
-use quorumscope_core::record::{Body, Command, Names, Record};
+use quorumscope_core::record::{Command, Names, Record};
 use quorumscope_core::sim::TRUE_RATE_PPM;
 use quorumscope_core::types::Time;
-use quorumscope_lab::presentation::timeline::{Mark, MarkKind, Timeline};
 use quorumscope_lab::protocols::ProtocolName;
 
 use super::cursor::to_record_time;
@@ -29,9 +28,6 @@ mod time_map;
 use leave_behind::{ClusterState, LeaveBehind};
 pub use pacer::Pacing;
 pub use slow_motion::{PeriodKind, SlowMotionPeriod};
-
-/// The maximum number of records to scan for the end of a gap. The relay retains no more history than this.
-const GAP_SEARCH_LIMIT: u64 = 32_768;
 
 /// How far the cursor may run ahead of the last record: just over the slowest heartbeat interval.
 const MAX_EXTRAPOLATION: Micros = Micros(3_000_000.0);
@@ -62,6 +58,8 @@ pub struct LiveStatus {
     pub pacing: Option<Pacing>,
     /// Whether requests arrive too fast to replay them all.
     pub is_sampling: bool,
+    /// How far back the recorded history reaches, in whole seconds.
+    pub history_seconds: u64,
     /// Whether the demo client is switched on. `None` if the cluster has none.
     pub demo_client: Option<bool>,
     /// The buttons that inject a fault. Only a teaching cluster has any.
@@ -98,6 +96,7 @@ impl Laboratory {
         Some(LiveStatus {
             pacing: if is_following { Some(self.live.pacer.pacing()) } else { None },
             is_sampling: is_following && self.live.pacer.is_sampling(),
+            history_seconds: run.cursor.marks.duration_seconds,
             demo_client: if is_teaching { Some(self.live.demo_client.is_on(&run.cursor.view)) } else { None },
             fault_buttons: if is_teaching { self.fault_buttons() } else { Vec::new() },
             protocol: run.cursor.view.protocol_name(),
@@ -161,14 +160,14 @@ impl Laboratory {
         &mut self,
         mut records: Vec<Record>,
         known_until: Time,
-        wire_bytes: usize,
+        heap_bytes: usize,
         preferences: &Preferences,
     ) {
         let is_paced = self.player.playback.following && !self.is_paced_by_presenter(preferences);
         let linger = self.player.linger();
         let cursor = &mut self.player.run_mut().cursor;
         let live = &mut self.live;
-        live.history.push(&mut records, wire_bytes);
+        live.history.adjust_times(&mut records);
         let record_count = records.len() as u64;
         cursor.push(records, known_until.max(live.history.latest_time()));
 
@@ -176,7 +175,7 @@ impl Laboratory {
         let protocol = timeline.protocol();
         let new_positions = timeline.len().saturating_sub(record_count)..timeline.len();
         for record in new_positions.filter_map(|position| timeline.record(position)) {
-            let Some(period) = live.detector.observe(record, protocol) else { continue };
+            let Some(period) = live.detector.observe(&record, protocol) else { continue };
             // If leaders rotate, a server that is left behind misses its turn again and again.
             let is_missed_turn = live.leave_behind.is_some() && period.kind == PeriodKind::LeaderChange(None);
             if is_paced && !is_missed_turn {
@@ -184,7 +183,7 @@ impl Laboratory {
             }
         }
 
-        let evicted_count = live.history.evict();
+        let evicted_count = live.history.records_to_drop(timeline.len(), heap_bytes);
         if evicted_count > 0 {
             cursor.drop_oldest(evicted_count, linger);
         }
@@ -369,20 +368,9 @@ impl Laboratory {
     }
 }
 
-/// Returns the start and end time of each gap. A gap lasts until the next delivered message or expired timer.
-pub(super) fn gaps(timeline: &Timeline) -> Vec<(Time, Time)> {
-    let is_routine = |record: &&Record| matches!(record.body, Body::Delivered { .. } | Body::DeadlineReached);
-    let gap_period = |mark: &Mark| {
-        let mut later_records =
-            (mark.position..mark.position + GAP_SEARCH_LIMIT).map_while(|position| timeline.record(position));
-        Some((mark.at, later_records.find(is_routine)?.at))
-    };
-    timeline.marks().iter().filter(|mark| mark.kind == MarkKind::Gap).filter_map(gap_period).collect()
-}
-
 #[cfg(test)]
 mod tests {
-    use quorumscope_core::types::{MonoTime, NodeId, RecordId};
+    use quorumscope_core::types::NodeId;
     use quorumscope_lab::view::View;
 
     use super::*;
@@ -406,26 +394,5 @@ mod tests {
                 assert!(!suggestions_for(protocol, Capabilities::LIVE).contains(action), "{protocol}: {action}");
             }
         }
-    }
-
-    #[test]
-    fn gap_ends_at_next_routine_record() {
-        let bodies =
-            [Body::DeadlineReached, Body::Gap { missing: Some(9) }, Body::SnapshotRequested, Body::DeadlineReached];
-        let record = |(sequence, body)| {
-            let id = RecordId { origin: NodeId(0), sequence };
-            Record {
-                id,
-                cause: None,
-                at: Time(sequence * 10),
-                node: None,
-                mono: MonoTime(0),
-                body,
-                evaluations: Vec::new(),
-            }
-        };
-        let mut timeline = Timeline::new();
-        timeline.push((1..).zip(bodies).map(record).collect());
-        assert_eq!(gaps(&timeline), [(Time(20), Time(40))]);
     }
 }

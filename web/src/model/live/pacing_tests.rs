@@ -2,9 +2,8 @@
 
 use std::sync::Arc;
 
-use quorumscope_core::entry::Entry;
 use quorumscope_core::machine::kv::Operation;
-use quorumscope_core::record::{Command, Names, NodeState, Roster};
+use quorumscope_core::record::{Body, Command, Names, NodeState, Roster};
 use quorumscope_core::types::NodeId;
 use quorumscope_lab::presentation::view_model::{self, MessageKind};
 use quorumscope_lab::scenario::Scenario;
@@ -114,7 +113,7 @@ impl LiveFixture {
             !matches!(record.body, Body::Decided { .. })
         });
         if let Some(known_until) = records.last().map(|record| record.at) {
-            self.dispatch(Action::Response(Response::Streamed { records, known_until, wire_bytes: 0 }));
+            self.dispatch(Action::Response(Response::Streamed { records, known_until, heap_bytes: 0 }));
         }
     }
 
@@ -488,10 +487,10 @@ fn writes_can_be_switched_while_tabs_come_and_go() {
         assert_eq!(live.demo_writes > 0, is_on);
     };
 
-    let header = live.model.run().cursor.timeline.record(0).expect("the header").clone();
+    let header = Arc::unwrap_or_clone(live.model.run().cursor.timeline.record(0).expect("the header"));
     let roster = Roster { tabs: vec![(tab, String::new())], clients: Vec::new() };
     let records = vec![Record { at: live.now, body: Body::Roster(roster), ..header }];
-    live.dispatch(Action::Response(Response::Streamed { records, known_until: live.now, wire_bytes: 0 }));
+    live.dispatch(Action::Response(Response::Streamed { records, known_until: live.now, heap_bytes: 0 }));
     expect_writes(&mut live, false);
 
     // The host reports a closed tab as crashed, and keeps it in the roster.
@@ -571,7 +570,7 @@ fn simultaneous_records_still_show_messages() {
             *arrives = None;
         }
     }
-    live.dispatch(Action::Response(Response::Streamed { records, known_until: live.now, wire_bytes: 0 }));
+    live.dispatch(Action::Response(Response::Streamed { records, known_until: live.now, heap_bytes: 0 }));
     live.play_ms(5_000);
     let replay = live.expect_readable(|kind| matches!(kind, PeriodKind::Request(_)));
     assert!(replay.messages.contains(&MessageKind::Prepare), "{replay:?}");
@@ -580,34 +579,33 @@ fn simultaneous_records_still_show_messages() {
 
 /// The cursor keeps its moment, and a saved trace still has a header.
 #[test]
-fn large_values_evict_old_records() {
-    const VALUE_BYTES: usize = 2 << 20;
+fn full_heap_evicts_old_records() {
+    const RECORD_BYTES: usize = history::MAX_BYTES / 5_000;
     let mut live = LiveFixture::after_first_election("raft", DAEMON_CLUSTER);
     let node = live.model.run().cursor.view.nodes[&NodeId(1)].clone();
-    let entry = Entry { payload: vec![0; VALUE_BYTES].into(), ..Entry::clone(&node.log[0]) };
     let state = NodeState {
         incarnation: node.incarnation,
         up: true,
         status: node.status,
         hard: node.hard.expect("n1 has a term"),
-        log: vec![Arc::new(entry)],
+        log: node.log,
         base: node.base,
         snapshot: None,
         new_disk: false,
     };
 
-    let first = live.model.run().cursor.timeline.record(0).expect("the header").clone();
+    let first = Arc::unwrap_or_clone(live.model.run().cursor.timeline.record(0).expect("the header"));
     let record = Record { node: Some(NodeId(1)), body: Body::NodeState(Box::new(state)), ..first };
-    for _ in 0..250 {
-        let records = vec![Record { at: live.now, ..record.clone() }];
-        live.dispatch(Action::Response(Response::Streamed { records, known_until: live.now, wire_bytes: VALUE_BYTES }));
+    for _ in 0..100 {
+        let records = vec![Record { at: live.now, ..record.clone() }; 100];
+        let heap_bytes = live.model.run().cursor.timeline.len() as usize * RECORD_BYTES;
+        live.dispatch(Action::Response(Response::Streamed { records, known_until: live.now, heap_bytes }));
         live.play_ms(FRAME_MS);
         let cursor = &live.model.run().cursor;
         assert_eq!(cursor.position, cursor.timeline.position_at(to_record_time(cursor.time)));
     }
 
     let retained = live.model.run().cursor.records(u64::MAX);
-    let bytes = retained.iter().filter(|record| matches!(record.body, Body::NodeState(_))).count() * VALUE_BYTES;
-    assert!((history::MAX_BYTES / 8..=history::MAX_BYTES).contains(&(bytes as u64)), "{bytes}");
+    assert!((4_000..5_500).contains(&retained.len()), "{}", retained.len());
     assert!(matches!(retained[0].body, Body::Began(_)));
 }

@@ -90,7 +90,7 @@ fn find_flights(timeline: &Timeline, kind: &PeriodKind, from: Time, to: Time) ->
                 Some(departed) => flights.push([*departed, record.at]),
                 None => unrelated_delivery = Some(record.id),
             }
-        } else if departures.len() < MAX_FLIGHTS && sends_period_message(record, kind, unrelated_delivery) {
+        } else if departures.len() < MAX_FLIGHTS && sends_period_message(&record, kind, unrelated_delivery) {
             departures.insert(record.id, record.at);
         }
     }

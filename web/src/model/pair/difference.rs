@@ -11,7 +11,6 @@ use quorumscope_lab::presentation::timeline::Timeline;
 use super::ledger::{Ledger, Reply, Request};
 use super::moving::event_end;
 use crate::model::cursor::{Cursor, to_record_time};
-use crate::model::insight::record_by_id;
 use crate::words::pair as words;
 
 /// The first moment at which two runs differ.
@@ -36,8 +35,8 @@ pub(super) fn first_event_difference(cursors: [&Cursor; 2], matching_count: &mut
     // The first record only names the run.
     *matching_count = (*matching_count).max(1);
     loop {
-        let records =
-            cursors.map(|cursor| cursor.timeline.record(matching_count.checked_sub(cursor.timeline.dropped())?));
+        let readers = cursors.map(|cursor| cursor.timeline.reader());
+        let records = readers.each_ref().map(|reader| reader.record(matching_count.checked_sub(reader.dropped())?));
         let at = records.iter().flatten().map(|record| record.at).min()?;
         if at > both_known_until(cursors) {
             return None;
@@ -57,8 +56,7 @@ pub(super) fn first_event_difference(cursors: [&Cursor; 2], matching_count: &mut
             None => starts[side],
         });
         let events = [0, 1].map(|side| {
-            let timeline = &cursors[side].timeline;
-            (starts[side]..ends[side]).filter_map(|position| timeline.record(position)).collect::<Vec<_>>()
+            (starts[side]..ends[side]).filter_map(|position| readers[side].record(position)).collect::<Vec<_>>()
         });
         let sentences = [0, 1]
             .map(|side| describe_event(&cursors[side].timeline, starts[side], at, &events[side], &events[1 - side]));
@@ -93,7 +91,8 @@ fn describe_event(
 }
 
 fn describe_record(timeline: &Timeline, record: &Record) -> String {
-    let lookup = |id: RecordId| record_by_id(timeline, id);
+    let reader = timeline.reader();
+    let lookup = |id: RecordId| reader.record_by_id(id);
     let sentence = explanation::sentence_with_client_name(record, timeline.protocol(), lookup, timeline.names());
     match record.body {
         Body::Departed { arrives: Some(arrives), .. } => words::with_arrival_time(&sentence, arrives),

@@ -127,7 +127,7 @@ impl Ledger {
 
         for position in self.records_read.max(dropped) + 1..=end {
             if let Some(record) = timeline.record(position - 1 - dropped) {
-                self.count_record(record, position, timeline);
+                self.count_record(&record, position, timeline);
             }
         }
         self.records_read = end;

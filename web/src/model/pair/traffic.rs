@@ -3,7 +3,7 @@
 use quorumscope_core::entry::EntryKind;
 use quorumscope_core::protocols::{paxos, raft};
 use quorumscope_core::record::{AnyMessage, Body, Names, Record};
-use quorumscope_lab::presentation::timeline::Timeline;
+use quorumscope_lab::presentation::timeline::{Reader, Timeline};
 use quorumscope_lab::presentation::view_model::{self, MessageKind};
 
 /// The purpose of a message between nodes.
@@ -35,7 +35,7 @@ impl Traffic {
             return purpose;
         }
         // An AppendEntries reply looks the same for entries and for a heartbeat, so it follows its request.
-        match request_of(record, timeline).and_then(Self::classify_by_content) {
+        match request_of(record, &timeline.reader()).and_then(Self::classify_by_content) {
             Some(Self::Proposal | Self::Vote | Self::Commit) | None => Self::Vote,
             Some(purpose @ (Self::Election | Self::Heartbeat | Self::Other)) => purpose,
         }
@@ -95,8 +95,8 @@ impl Traffic {
 }
 
 /// The message whose arrival caused `reply`.
-fn request_of<'a>(reply: &Record, timeline: &'a Timeline) -> Option<&'a AnyMessage> {
-    let record_by_id = |id| timeline.record(timeline.find(id)?);
+fn request_of<'a>(reply: &Record, reader: &'a Reader<'_>) -> Option<&'a AnyMessage> {
+    let record_by_id = |id| reader.record_by_id(id);
     let Body::Delivered { message } = record_by_id(reply.cause?)?.body else { return None };
     let Body::Sent { message, .. } = &record_by_id(message)?.body else { return None };
     Some(message)

@@ -68,7 +68,7 @@ impl Player {
     fn last_hit_before(&self, end: u64, rule: Option<&PaperRule>, node: Option<NodeId>) -> Option<u64> {
         let timeline = &self.run().cursor.timeline;
         (0..end)
-            .rfind(|position| timeline.record(*position).is_some_and(|record| is_breakpoint_hit(record, rule, node)))
+            .rfind(|position| timeline.record(*position).is_some_and(|record| is_breakpoint_hit(&record, rule, node)))
     }
 
     /// The position of the step from which stepping continues. `None` once playback or the timeline has left it.
@@ -124,7 +124,7 @@ impl Player {
                 .cursor
                 .timeline
                 .record(position)
-                .is_some_and(|record| is_breakpoint_hit(record, rule, breakpoint.node))
+                .is_some_and(|record| is_breakpoint_hit(&record, rule, breakpoint.node))
             {
                 self.go_to_step(position, Moment::Before);
                 return Vec::new();

@@ -73,10 +73,10 @@ impl Laboratory {
 impl Run {
     /// The time and the property of the run's first violation among the known records.
     #[must_use]
-    pub fn first_violation(&self) -> Option<(Time, &str)> {
+    pub fn first_violation(&self) -> Option<(Time, String)> {
         let mark = self.cursor.marks.marks.iter().find(|mark| mark.kind == MarkKind::Violation)?;
         let record = self.cursor.timeline.record(mark.position.checked_sub(1)?)?;
-        if let Body::Violated { property, .. } = &record.body { Some((record.at, property)) } else { None }
+        if let Body::Violated { property, .. } = &record.body { Some((record.at, property.clone())) } else { None }
     }
 }
 
@@ -95,7 +95,7 @@ impl Player {
             if record.at == anchor.at
                 && record.node == Some(anchor.node)
                 && evaluations().next().is_some()
-                && StepInput::from_first_record(timeline, record).sender == anchor.sender
+                && StepInput::from_first_record(timeline, &record).sender == anchor.sender
             {
                 same_step = Some(position);
             }

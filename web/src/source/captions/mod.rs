@@ -149,7 +149,7 @@ impl History {
     }
 
     fn record_by_id(&self, id: RecordId) -> Option<&Record> {
-        self.timeline.record(self.timeline.find(id)?)
+        self.records.get(self.timeline.find(id)? as usize)
     }
 
     /// The sentence that the inspector shows for `record`.

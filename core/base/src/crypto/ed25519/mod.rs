@@ -111,6 +111,12 @@ impl Ed25519Ring {
         Ok(())
     }
 
+    /// Whether a key is registered for `identity`.
+    #[must_use]
+    pub fn contains(&self, identity: Identity) -> bool {
+        self.keys.contains_key(&identity)
+    }
+
     /// Pairs a claim with its signer's key. Returns `None` if the signer is not registered.
     fn signed_message<'a>(&'a self, claim: &'a SignatureCheck) -> Option<SignedMessage<'a>> {
         let key = self.keys.get(&claim.by)?;

@@ -44,7 +44,7 @@ fn snapshots_and_tails_match_run() {
         let mut digests = Vec::new();
         let mut chunk_count = 0;
         for record in (0..timeline.len()).filter_map(|position| timeline.record(position)) {
-            view.fold(record);
+            view.fold(&record);
             if let Body::Departed { message, .. } = record.body
                 && let Some(message) = view.messages.get(&(message, 0))
             {
@@ -85,7 +85,7 @@ fn unverified_snapshot_shows_no_state() {
     let timeline = run_timeline("snapshot/1", 600);
     for has_missed_entries in [true, false] {
         let mut view = View::default();
-        for mut record in (0..timeline.len()).filter_map(|position| timeline.record(position).cloned()) {
+        for mut record in (0..timeline.len()).filter_map(|position| timeline.record(position).as_deref().cloned()) {
             if let Body::WriteBegan(write) = &mut record.body {
                 match &mut write.snapshot {
                     None if has_missed_entries => continue,

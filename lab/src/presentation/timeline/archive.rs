@@ -1,0 +1,363 @@
+//! The older records of a timeline, in compressed blocks.
+//!
+//! A block holds consecutive records in the wire format (postcard), compressed with LZ4. Its uncompressed summary has
+//! the range of each kind of [`Key`] in it, so a search decodes only the blocks that may match. A cache holds the decoded
+//! blocks that are in use. All positions here count from the start of the run, and include dropped records.
+
+use core::cell::RefCell;
+use core::fmt::Debug;
+use core::ops::Range;
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use quorumscope_core::record::{Body, Record};
+use quorumscope_core::types::{LogIndex, NodeId, RecordId, Time};
+
+/// The maximum number of records in a block. Decoding one takes a small part of an animation frame.
+pub(super) const BLOCK_RECORDS: usize = 512;
+
+/// A block ends early once its records take this many bytes before compression.
+const BLOCK_BYTES: usize = 128 << 10;
+
+/// The maximum number of decoded blocks.
+const MAX_DECODED_BLOCKS: usize = 64;
+
+/// A decoded block survives this many calls of [`Archive::release_unused`] without being read.
+const MAX_IDLE_ROUNDS: u64 = 4;
+
+/// A property by which a record can be found.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Key {
+    /// The record has this ID.
+    Id(RecordId),
+    /// The record is the departure of the message that this record has sent. Duplicates do not count.
+    Departure(RecordId),
+    /// The record decides this entry.
+    Decision(LogIndex),
+    /// This node has emitted the record.
+    Emitter(NodeId),
+}
+
+impl Key {
+    fn all_of(record: &Record) -> impl Iterator<Item = Self> {
+        [Some(Self::Id(record.id)), Self::of_body(&record.body), Self::of_emitter(record)].into_iter().flatten()
+    }
+
+    fn of_body(body: &Body) -> Option<Self> {
+        match *body {
+            Body::Departed { message, duplicate: false, .. } => Some(Self::Departure(message)),
+            Body::Decided { index, .. } => Some(Self::Decision(index)),
+            _ => None,
+        }
+    }
+
+    fn of_emitter(record: &Record) -> Option<Self> {
+        // The sender emits a `Dropped` record, but with the receiver's node ID.
+        if matches!(record.body, Body::Dropped { .. }) { None } else { record.node.map(Self::Emitter) }
+    }
+
+    pub(super) fn matches(self, record: &Record) -> bool {
+        match self {
+            Self::Id(id) => record.id == id,
+            Self::Departure(_) | Self::Decision(_) => Self::of_body(&record.body) == Some(self),
+            Self::Emitter(_) => Self::of_emitter(record) == Some(self),
+        }
+    }
+
+    /// Splits the key into its series and its number in that series. The numbers in a block lie close together.
+    fn split(self) -> (Series, u64) {
+        match self {
+            Self::Id(id) => (Series::Ids(id.origin), id.sequence),
+            Self::Departure(id) => (Series::Departures(id.origin), id.sequence),
+            Self::Decision(index) => (Series::Decisions, index.0),
+            Self::Emitter(node) => (Series::Emitter(node), 0),
+        }
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Series {
+    Ids(NodeId),
+    Departures(NodeId),
+    Decisions,
+    Emitter(NodeId),
+}
+
+/// The lowest and the highest number of one series in a block.
+#[derive(Clone, Copy, Debug)]
+struct KeyRange {
+    series: Series,
+    min: u64,
+    max: u64,
+}
+
+/// Storage for older records. [`CompressedBlocks`] is the only implementation. The trait keeps it, and the codecs of all
+/// records, out of a wasm module that does not compress its timeline.
+pub(super) trait Archive: Debug {
+    /// Moves one block of records from the front of `records`, which starts at `position`. Returns their number.
+    fn append(&mut self, position: u64, records: &mut VecDeque<Arc<Record>>) -> usize;
+
+    fn record(&self, position: u64) -> Option<Arc<Record>>;
+
+    /// The position of the first record after `time`, if there is one.
+    fn first_after(&self, time: Time) -> Option<u64>;
+
+    /// The position of the record with this ID.
+    fn find(&self, id: RecordId, positions: Range<u64>) -> Option<u64>;
+
+    /// The last of `positions` whose record has `key`.
+    fn find_last(&self, key: Key, positions: Range<u64>) -> Option<u64>;
+
+    /// Removes the blocks that reach beyond `position`. Returns their records before it.
+    fn truncate(&mut self, position: u64) -> Vec<Arc<Record>>;
+
+    /// Removes the blocks that end at or before `position`.
+    fn drop_before(&mut self, position: u64);
+
+    /// Exempts these positions from [`Self::release_unused`], until the next call.
+    fn keep_decoded(&self, positions: Range<u64>);
+
+    /// Frees the decoded blocks that have not been read recently.
+    fn release_unused(&self);
+}
+
+#[derive(Debug, Default)]
+pub(super) struct CompressedBlocks {
+    /// Consecutive blocks, oldest first.
+    blocks: VecDeque<Block>,
+    cache: RefCell<Cache>,
+}
+
+#[derive(Debug)]
+struct Block {
+    positions: Range<u64>,
+    /// The time of the last record.
+    end_time: Time,
+    key_ranges: Box<[KeyRange]>,
+    compressed: Box<[u8]>,
+}
+
+#[derive(Debug, Default)]
+struct Cache {
+    /// The least recently used block comes first.
+    blocks: Vec<DecodedBlock>,
+    /// The number of calls of `release_unused`.
+    round: u64,
+    kept_positions: Range<u64>,
+}
+
+#[derive(Debug)]
+struct DecodedBlock {
+    positions: Range<u64>,
+    records: Vec<Arc<Record>>,
+    last_used_round: u64,
+}
+
+impl Block {
+    fn may_contain(&self, key: Key) -> bool {
+        let (series, number) = key.split();
+        self.key_ranges.iter().any(|range| range.series == series && (range.min..=range.max).contains(&number))
+    }
+
+    /// Decoding cannot fail, because `append` has written the bytes. If it did, the records would merely be missing.
+    fn decode(&self) -> Vec<Arc<Record>> {
+        let bytes = lz4_flex::block::decompress_size_prepended(&self.compressed).unwrap_or_default();
+        let mut records = Vec::with_capacity(BLOCK_RECORDS);
+        let mut remaining = bytes.as_slice();
+        while let Ok((record, rest)) = postcard::take_from_bytes(remaining) {
+            records.push(Arc::new(record));
+            remaining = rest;
+        }
+        records
+    }
+}
+
+impl DecodedBlock {
+    fn find_last(&self, key: Key, positions: &Range<u64>) -> Option<u64> {
+        let mut newest_first = self.records.iter().enumerate().rev();
+        newest_first.find_map(|(offset, record)| {
+            let position = self.positions.start + offset as u64;
+            if key.matches(record) && positions.contains(&position) { Some(position) } else { None }
+        })
+    }
+}
+
+impl CompressedBlocks {
+    fn block_at(&self, position: u64) -> Option<&Block> {
+        let block = self.blocks.get(self.blocks.partition_point(|block| block.positions.end <= position))?;
+        if block.positions.contains(&position) { Some(block) } else { None }
+    }
+
+    /// Calls `read` with the records of `block`, which it decodes if they are not cached.
+    fn with_decoded<T>(&self, block: &Block, read: impl FnOnce(&DecodedBlock) -> T) -> T {
+        let cache = &mut *self.cache.borrow_mut();
+        let mut decoded = match cache.blocks.iter().rposition(|cached| cached.positions == block.positions) {
+            Some(index) => cache.blocks.remove(index),
+            None => {
+                if cache.blocks.len() == MAX_DECODED_BLOCKS {
+                    cache.blocks.remove(0);
+                }
+                DecodedBlock { positions: block.positions.clone(), records: block.decode(), last_used_round: 0 }
+            }
+        };
+        decoded.last_used_round = cache.round;
+        let result = read(&decoded);
+        cache.blocks.push(decoded);
+        result
+    }
+}
+
+impl Archive for CompressedBlocks {
+    fn append(&mut self, position: u64, records: &mut VecDeque<Arc<Record>>) -> usize {
+        let mut bytes = Vec::new();
+        let mut key_ranges = Vec::new();
+        let mut count = 0;
+        let mut end_time = Time(0);
+        while count < BLOCK_RECORDS
+            && bytes.len() < BLOCK_BYTES
+            && let Some(record) = records.front()
+            && let Ok(encoded) = postcard::to_allocvec(&**record)
+        {
+            bytes.extend_from_slice(&encoded);
+            for key in Key::all_of(record) {
+                add_key(&mut key_ranges, key);
+            }
+            end_time = record.at;
+            count += 1;
+            records.pop_front();
+        }
+
+        if count > 0 {
+            // A copy, because shrinking the compressor's buffer in place would fragment the heap.
+            let compressed = lz4_flex::block::compress_prepend_size(&bytes).as_slice().into();
+            let positions = position..position + count as u64;
+            self.blocks.push_back(Block { positions, end_time, key_ranges: key_ranges.into(), compressed });
+        }
+        count
+    }
+
+    fn record(&self, position: u64) -> Option<Arc<Record>> {
+        let block = self.block_at(position)?;
+        let offset = (position - block.positions.start) as usize;
+        self.with_decoded(block, |decoded| decoded.records.get(offset).cloned())
+    }
+
+    fn first_after(&self, time: Time) -> Option<u64> {
+        let block = self.blocks.get(self.blocks.partition_point(|block| block.end_time <= time))?;
+        let offset = self.with_decoded(block, |decoded| decoded.records.partition_point(|record| record.at <= time));
+        Some(block.positions.start + offset as u64)
+    }
+
+    fn find(&self, id: RecordId, positions: Range<u64>) -> Option<u64> {
+        // Most searches are for the cause of a record that has just been read, and need not pass all summaries.
+        let key = Key::Id(id);
+        let cached_block = self.cache.borrow().blocks.iter().rev().find_map(|cached| {
+            let block = self.block_at(cached.positions.start)?;
+            if block.may_contain(key) { Some(block) } else { None }
+        });
+        if let Some(block) = cached_block
+            && let Some(position) = self.with_decoded(block, |decoded| decoded.find_last(key, &positions))
+        {
+            return Some(position);
+        }
+        self.find_last(key, positions)
+    }
+
+    fn find_last(&self, key: Key, positions: Range<u64>) -> Option<u64> {
+        let block_count = self.blocks.partition_point(|block| block.positions.start < positions.end);
+        let mut candidates = self.blocks.range(..block_count).rev().filter(|block| block.may_contain(key));
+        candidates.find_map(|block| self.with_decoded(block, |decoded| decoded.find_last(key, &positions)))
+    }
+
+    fn truncate(&mut self, position: u64) -> Vec<Arc<Record>> {
+        let mut kept_records = Vec::new();
+        if let Some(block) = self.block_at(position) {
+            kept_records = block.decode();
+            kept_records.truncate((position - block.positions.start) as usize);
+        }
+        self.blocks.truncate(self.blocks.partition_point(|block| block.positions.end <= position));
+        self.cache.get_mut().blocks.retain(|cached| cached.positions.end <= position);
+        kept_records
+    }
+
+    fn drop_before(&mut self, position: u64) {
+        self.blocks.drain(..self.blocks.partition_point(|block| block.positions.end <= position));
+        self.cache.get_mut().blocks.retain(|cached| cached.positions.end > position);
+    }
+
+    fn keep_decoded(&self, positions: Range<u64>) {
+        self.cache.borrow_mut().kept_positions = positions;
+    }
+
+    fn release_unused(&self) {
+        let Cache { blocks, round, kept_positions } = &mut *self.cache.borrow_mut();
+        *round += 1;
+        blocks.retain(|cached| {
+            let is_kept = cached.positions.start < kept_positions.end && kept_positions.start < cached.positions.end;
+            is_kept || *round - cached.last_used_round <= MAX_IDLE_ROUNDS
+        });
+    }
+}
+
+fn add_key(ranges: &mut Vec<KeyRange>, key: Key) {
+    let (series, number) = key.split();
+    match ranges.iter_mut().find(|range| range.series == series) {
+        Some(range) => {
+            range.min = range.min.min(number);
+            range.max = range.max.max(number);
+        }
+        None => ranges.push(KeyRange { series, min: number, max: number }),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use quorumscope_core::types::MonoTime;
+
+    use super::*;
+
+    /// An archive of `count` records, each with a text of `text_bytes`.
+    fn archive_of(count: u64, text_bytes: usize) -> CompressedBlocks {
+        let record = |sequence| Record {
+            id: RecordId { origin: NodeId(0), sequence },
+            cause: None,
+            at: Time(sequence),
+            node: None,
+            mono: MonoTime(0),
+            body: Body::Halted { fault: "x".repeat(text_bytes) },
+            evaluations: Vec::new(),
+        };
+        let mut records: VecDeque<_> = (0..count).map(record).map(Arc::new).collect();
+        let mut archive = CompressedBlocks::default();
+        while !records.is_empty() {
+            archive.append(count - records.len() as u64, &mut records);
+        }
+        archive
+    }
+
+    #[test]
+    fn cache_is_bounded_and_keeps_only_blocks_in_use() {
+        let count = (2 * MAX_DECODED_BLOCKS * BLOCK_RECORDS) as u64;
+        let archive = archive_of(count, 0);
+        for position in 0..count {
+            assert_eq!(archive.record(position).unwrap().id.sequence, position);
+        }
+        assert_eq!(archive.cache.borrow().blocks.len(), MAX_DECODED_BLOCKS);
+
+        archive.keep_decoded(count - 1..count);
+        for _ in 0..=MAX_IDLE_ROUNDS {
+            archive.record(0);
+            archive.release_unused();
+        }
+        let ends: Vec<_> = archive.cache.borrow().blocks.iter().map(|cached| cached.positions.end).collect();
+        assert_eq!(ends, [count, BLOCK_RECORDS as u64]);
+    }
+
+    #[test]
+    fn large_records_get_small_blocks() {
+        let archive = archive_of(10, BLOCK_BYTES / 2);
+        assert_eq!(archive.blocks.len(), 5);
+        assert_eq!(archive.find(RecordId { origin: NodeId(0), sequence: 7 }, 0..10), Some(7));
+        assert_eq!(archive.cache.borrow().blocks.len(), 1, "a search decodes no other block");
+    }
+}
