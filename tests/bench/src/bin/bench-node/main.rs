@@ -45,6 +45,7 @@ enum Measure {
     KvSet,
     LargeRead,
     RaftWrites,
+    PbftWrites,
 }
 
 /// Measures native nodes beside etcd and prints Markdown tables. Progress goes to standard error.
@@ -83,7 +84,7 @@ struct Options {
     /// For `--measure state`: the protocols
     #[arg(long, value_delimiter = ',', default_value = "raft,pbft,hotstuff", value_parser = ["raft", "paxos", "pbft", "hotstuff", "hybrid"])]
     protocols: Vec<String>,
-    /// For `--measure state,kv-set,large-read,raft-writes`: another `quorumscope` program to compare with
+    /// For `--measure state,kv-set,large-read,raft-writes,pbft-writes`: another `quorumscope` program to compare with
     #[arg(long)]
     baseline: Option<PathBuf>,
     /// For `--measure state`: write a plot to this SVG file
@@ -169,6 +170,9 @@ fn main() -> std::process::ExitCode {
     }
     if options.measure.contains(&Measure::RaftWrites) {
         paired::raft_writes(&options);
+    }
+    if options.measure.contains(&Measure::PbftWrites) {
+        paired::pbft_writes(&options);
     }
     if options.measure.contains(&Measure::State)
         && let Err(error) = state::measure(&options)

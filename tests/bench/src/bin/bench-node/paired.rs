@@ -8,9 +8,10 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use quorumscope_bench::median;
-use quorumscope_tests::TIMEOUT;
 use quorumscope_tests::cluster::{Cluster, ClusterPlan};
+use quorumscope_tests::{TIMEOUT, percentile};
 
+use crate::load::{Limit, LoadGenerator, Operation, Target};
 use crate::system::processor_seconds;
 use crate::{Options, http_write_rate, report};
 
@@ -74,6 +75,52 @@ pub fn raft_writes(options: &Options) {
     }
 }
 
+/// Prints the CPU time, latency and throughput of PBFT's writes. The three rows of a client count come from the same
+/// loads. Each sample has a new cluster, because writes grow the state.
+pub fn pbft_writes(options: &Options) {
+    print_header("Writes to PBFT.", "clients | measurement | result", options);
+    for clients in &options.clients {
+        let samples = sample_rounds(&mut builds(options), options, |binary| {
+            let mut cluster = Cluster::launch(options.plan(binary, "pbft"));
+            measure_writes(&mut cluster, usize::from(*clients), options)
+        });
+        print_row(&format!("{clients} | CPU of all nodes per write, µs"), &samples, |sample| sample.cpu_us);
+        print_row(&format!("{clients} | median latency, µs"), &samples, |sample| sample.latency_us);
+        print_row(&format!("{clients} | writes a second"), &samples, |sample| sample.per_second);
+    }
+}
+
+/// The results of one load of writes.
+struct WriteSample {
+    /// The mean CPU time of a write, summed over the nodes.
+    cpu_us: f64,
+    /// The median latency.
+    latency_us: f64,
+    per_second: f64,
+}
+
+/// Measures the writes of plain HTTP clients for `--seconds`, after a warm-up.
+fn measure_writes(cluster: &mut Cluster, clients: usize, options: &Options) -> WriteSample {
+    let duration = Duration::from_secs(options.seconds);
+    let mut load = LoadGenerator::connect(&Target::leader_of(cluster), Operation::Write, clients, options.keys);
+    load.run(Limit::Time(duration / 5));
+
+    let cpu_before = cpu_seconds(cluster);
+    let outcome = load.run(Limit::Time(duration));
+    let cpu_spent = cpu_seconds(cluster) - cpu_before;
+    if outcome.failed > 0 {
+        eprintln!("warning: {} writes of {clients} clients failed; their CPU time is included", outcome.failed);
+    }
+
+    let writes = outcome.latencies_us.len() as f64;
+    let latency_us = percentile(&outcome.latencies_us, 50).expect("at least one write succeeds");
+    WriteSample {
+        cpu_us: cpu_spent * 1e6 / writes,
+        latency_us: f64::from(latency_us),
+        per_second: writes / outcome.seconds,
+    }
+}
+
 /// The measured build, followed by the baseline if there is one.
 fn builds(options: &Options) -> Vec<&Path> {
     let mut builds = vec![options.binary.as_path()];
@@ -107,8 +154,13 @@ fn print_header(title: &str, columns: &str, options: &Options) {
 }
 
 /// Samples each subject once per round, and prints the medians. `subjects` are in the order of [`builds`].
-fn sample_and_print_row<T>(label: &str, subjects: &mut [T], options: &Options, mut sample: impl FnMut(&mut T) -> f64) {
-    let mut samples = vec![Vec::new(); subjects.len()];
+fn sample_and_print_row<T>(label: &str, subjects: &mut [T], options: &Options, sample: impl FnMut(&mut T) -> f64) {
+    print_row(label, &sample_rounds(subjects, options, sample), |value| *value);
+}
+
+/// Samples each subject once per round, in alternating order. Returns the samples of each subject.
+fn sample_rounds<T, S>(subjects: &mut [T], options: &Options, mut sample: impl FnMut(&mut T) -> S) -> Vec<Vec<S>> {
+    let mut samples = Vec::from_iter(subjects.iter().map(|_| Vec::new()));
     let mut order = Vec::from_iter(0..subjects.len());
     for _ in 0..options.rounds {
         for &index in &order {
@@ -116,13 +168,19 @@ fn sample_and_print_row<T>(label: &str, subjects: &mut [T], options: &Options, m
         }
         order.reverse();
     }
-    let measured = median(&mut samples[0].clone());
+    samples
+}
+
+/// Prints the median of `value` for each build. `samples` are in the order of [`builds`].
+fn print_row<S>(label: &str, samples: &[Vec<S>], value: impl Fn(&S) -> f64) {
+    let median_of = |rounds: &[S]| median(&mut Vec::from_iter(rounds.iter().map(&value)));
+    let measured = median_of(&samples[0]);
     let Some(baseline_samples) = samples.get(1) else {
         println!("| {label} | {measured:.0} |");
         return;
     };
-    let baseline = median(&mut baseline_samples.clone());
+    let baseline = median_of(baseline_samples);
     let pairs = samples[0].iter().zip(baseline_samples);
-    let ratios = Vec::from_iter(pairs.map(|(new, old)| format!("{:.2}", new / old)));
+    let ratios = Vec::from_iter(pairs.map(|(new, old)| format!("{:.2}", value(new) / value(old))));
     println!("| {label} | {measured:.0} | {baseline:.0} | {:.2} | {} |", measured / baseline, ratios.join(", "));
 }

@@ -23,7 +23,6 @@ pub struct Sample {
     syncs_per_second: Option<f64>,
     server_us: Option<f64>,
     client_us: Option<f64>,
-    signature_us: Option<f64>,
     failed: u64,
 }
 
@@ -48,7 +47,6 @@ impl Sample {
             syncs_per_second: increase(|counters| counters.syncs).map(|syncs| syncs / outcome.seconds),
             server_us: us_per_operation(|counters| counters.server_seconds),
             client_us: us_per_operation(|counters| counters.client_seconds),
-            signature_us: us_per_operation(|counters| counters.signature_seconds),
             failed: outcome.failed,
         }
     }
@@ -66,13 +64,13 @@ impl Sample {
             syncs_per_second: median_of(|sample| sample.syncs_per_second),
             server_us: median_of(|sample| sample.server_us),
             client_us: median_of(|sample| sample.client_us),
-            signature_us: median_of(|sample| sample.signature_us),
             failed: rounds.iter().map(|sample| sample.failed).sum(),
         }
     }
 }
 
-const COLUMNS: &str = "a second | p50, ms | p99, ms | syncs a second | servers, µs | client, µs | failed";
+const COLUMNS: &str =
+    "a second | p50, ms | p99, ms | syncs a second | CPU of all nodes, µs | CPU of the client, µs | failed";
 
 impl fmt::Display for Sample {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -105,7 +103,7 @@ pub fn print_heading(versions: &[String], options: &Options) {
     let Options { rounds, seconds, keys, .. } = options;
     println!("{}. Servers and client share {} cores.", versions.join("; "), core_count());
     println!("{keys} keys, values of {VALUE_BYTES} bytes, medians of {rounds} rounds of {seconds} s.");
-    println!("Syncs are those of one node's logs. The µs are processor time for each operation.");
+    println!("Syncs are those of one node's logs. CPU times are per write or read.");
     eprintln!("columns: {COLUMNS}");
 }
 
@@ -144,7 +142,6 @@ pub fn print_speed(samples: &Samples, mut bare_sync_rates: Vec<f64>) {
             );
         }
     }
-    print_signature_limit(&medians);
 }
 
 type Medians = BTreeMap<(Operation, u16, System), Sample>;
@@ -163,21 +160,6 @@ fn print_ratios_to_etcd(medians: &Medians) {
     if !rows.is_empty() {
         print_table_header("Raft divided by etcd", "operation | clients | system | rate | p99");
         println!("{}", rows.join("\n"));
-    }
-}
-
-/// Prints PBFT's throughput against its limit: the rate at which signing and verifying alone saturate up to four cores.
-fn print_signature_limit(medians: &Medians) {
-    let rows: Vec<_> = medians.iter().filter(|((_, _, system), _)| *system == System::Pbft).collect();
-    if !rows.is_empty() {
-        let columns = "clients | commands a second | signatures, µs | limit a second | share of the limit";
-        print_table_header("PBFT and the limit that signatures set, at the batch sizes of this run", columns);
-    }
-    for ((_, clients, _), sample) in rows {
-        let limit = sample.signature_us.map(|us| core_count().min(4) as f64 * 1e6 / us);
-        let cost = format_cell(sample.signature_us, 1);
-        let share = format_cell(limit.map(|limit| sample.rate / limit), 2);
-        println!("| {clients} | {:.0} | {cost} | {} | {share} |", sample.rate, format_cell(limit, 0));
     }
 }
 

@@ -80,8 +80,6 @@ pub fn version(program: &Path, option: &str) -> Result<String, String> {
 pub struct Counters {
     /// The mean number of syncs per node.
     pub syncs: Option<f64>,
-    /// The CPU seconds that all nodes spent on signatures.
-    pub signature_seconds: Option<f64>,
     /// The total CPU seconds of all nodes.
     pub server_seconds: Option<f64>,
     /// The CPU seconds of this program.
@@ -143,7 +141,6 @@ impl RunningSystem {
         };
         Counters {
             syncs: syncs.map(|syncs| syncs / texts.len() as f64),
-            signature_seconds: total("consensus_signature_seconds_total"),
             server_seconds: self.nodes.iter().map(|(_, process_id)| processor_seconds(*process_id)).sum(),
             client_seconds: processor_seconds(std::process::id()),
         }

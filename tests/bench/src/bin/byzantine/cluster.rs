@@ -33,7 +33,7 @@ use crate::count::CountingKeys;
 pub const CLUSTER_ID: u64 = 1;
 
 /// The number of batches in flight.
-const BATCHES_IN_FLIGHT: u64 = 4;
+pub const BATCHES_IN_FLIGHT: u64 = 4;
 
 /// The maximum number of clients that sign requests individually. Replicas cache replies for 1,024 clients, so with
 /// more requests in flight, each client sends several.
@@ -50,6 +50,8 @@ pub struct Setup {
     pub batch: u64,
     /// Whether a batch comes from one client under one signature. Otherwise each request is signed separately.
     pub bundled: bool,
+    /// Whether replicas sign their replies, and clients verify them.
+    pub signed_replies: bool,
     pub scheme: Scheme,
     pub checkpoint_interval: u32,
 }
@@ -159,6 +161,14 @@ impl BenchProtocol for Raft<AllOn> {
     }
 }
 
+/// Returns a client's request with a 16-byte command that starts with `number`.
+pub fn proposal(client: u64, number: u64) -> Proposal {
+    let payload = Bytes::copy_from_slice(&[number.to_le_bytes(), [7; 8]].concat());
+    let client = ClientId(client);
+    let number = RequestNumber(number);
+    Proposal { client, number, class: DurabilityClass::Critical, tags: Tags::new(), payload }
+}
+
 struct BenchNode<P: BenchProtocol> {
     replica: Executor<P, Tally>,
     signature_cache: SignatureCache,
@@ -199,7 +209,7 @@ impl<P: BenchProtocol> Cluster<P> {
     pub fn new(setup: Setup) -> Self {
         let clients =
             if setup.bundled { BATCHES_IN_FLIGHT } else { (BATCHES_IN_FLIGHT * setup.batch).min(MAX_CLIENTS) };
-        let keys = Arc::new(CountingKeys::new(setup.scheme, setup.nodes, clients));
+        let keys = Arc::new(CountingKeys::new(setup.scheme, setup.nodes, clients, setup.signed_replies));
         let config = P::config(&setup, Arc::clone(&keys));
         let now = Now { mono: MonoTime(1_000_000), wall: WallTime(1_000_000) };
         let start_node = |node: NodeId| {
@@ -266,17 +276,20 @@ impl<P: BenchProtocol> Cluster<P> {
         assert!(tallies.filter(|tally| tally.count() >= self.completed_requests).count() >= self.reply_quorum as usize);
     }
 
+    /// Delivers all messages in flight, and returns the state of each replica.
+    #[cfg(feature = "malachite")]
+    pub fn settle(&mut self) -> Vec<Tally> {
+        while let Some((from, to, message)) = self.queue.pop_front() {
+            self.deliver(from, to, message);
+        }
+        self.nodes.iter().map(|node| *node.replica.machine()).collect()
+    }
+
     /// Submits one batch of client requests.
     fn submit_batch(&mut self) {
         let first_number = self.submitted_requests + 1;
         let batch = self.setup.batch;
         let clients = self.clients.len() as u64;
-        let proposal = |client: u64, number: u64| {
-            let payload = Bytes::copy_from_slice(&[number.to_le_bytes(), [7; 8]].concat());
-            let client = ClientId(client);
-            let number = RequestNumber(number);
-            Proposal { client, number, class: DurabilityClass::Critical, tags: Tags::new(), payload }
-        };
         self.submitted_requests += batch;
         let replies = (0..batch).map(|_| Vec::new()).collect();
         self.pending.push_back((first_number, PendingBatch { replies, unanswered: batch as usize }));
@@ -361,13 +374,14 @@ impl<P: BenchProtocol> Cluster<P> {
 
         pending.unanswered -= 1;
         if !self.setup.bundled {
-            let signature_checks: Vec<_> = replies.iter().map(|reply| reply.claim(CLUSTER_ID)).collect();
-            self.keys.verify(&signature_checks).expect("replicas sign their replies");
+            if self.setup.signed_replies {
+                verify_replies(&self.keys, replies.iter());
+            }
             self.completed_requests += 1;
         } else if pending.unanswered == 0 {
-            let signature_checks: Vec<_> =
-                pending.replies.iter().flatten().map(|reply| reply.claim(CLUSTER_ID)).collect();
-            self.keys.verify(&signature_checks).expect("replicas sign their replies");
+            if self.setup.signed_replies {
+                verify_replies(&self.keys, pending.replies.iter().flatten());
+            }
             self.completed_requests += self.setup.batch;
         }
         self.remove_completed();
@@ -399,4 +413,9 @@ impl<P: BenchProtocol> Cluster<P> {
         traffic[index].messages += 1;
         traffic[index].bytes += bytes as u64;
     }
+}
+
+fn verify_replies<'a>(keys: &CountingKeys, replies: impl Iterator<Item = &'a Reply>) {
+    let signature_checks: Vec<_> = replies.map(|reply| reply.claim(CLUSTER_ID)).collect();
+    keys.verify(&signature_checks).expect("replicas sign their replies");
 }

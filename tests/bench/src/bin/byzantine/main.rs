@@ -1,23 +1,29 @@
-//! Benchmarks PBFT, HotStuff and the hybrid against the limit set by their signatures alone.
+//! Benchmarks PBFT, HotStuff and the hybrid.
 //!
 //! ```text
 //! cargo run --release -p quorumscope-bench --bin byzantine -- throughput
 //! cargo run --release -p quorumscope-bench --bin byzantine -- messages --picture docs/images/byzantine-messages.svg
 //! cargo run --release -p quorumscope-bench --bin byzantine -- beside
+//! cargo run --release -p quorumscope-bench --features malachite --bin byzantine -- peers
 //! ```
 //!
 //! `throughput` runs four replicas and their clients in one thread, with 16-byte commands and Ed25519. The clients'
-//! work (signing, and verifying f+1 replies) is included. The limit is 1 / Σ(operations per command ÷ operations per
-//! second), using the counted operations and their rates in a back-to-back replay.
+//! work (signing, and verifying f+1 replies) is included. It reports the CPU time per write, and how much of it each
+//! kind of signature operation takes.
 //!
 //! `messages` counts the messages and bytes between replicas for one normal-case decision and compares them with the
-//! formulas. `overhead` compares the hybrid, with no attacker, against plain Raft and the other protocols.
+//! formulas. `beside` compares the hybrid, with no attacker, against plain Raft and the other protocols. `peers`
+//! compares PBFT with Malachite.
 //!
-//! Read next: `cluster` for the measured loop, then `count` and `overhead`.
+//! Read next: `cluster` for the measured loop, then `count`, `overhead` and `peers`.
 
 mod cluster;
 mod count;
+#[cfg(feature = "malachite")]
+mod malachite;
 mod overhead;
+#[cfg(feature = "malachite")]
+mod peers;
 
 use std::path::PathBuf;
 
@@ -39,7 +45,7 @@ struct Arguments {
 
 #[derive(Subcommand)]
 enum Measurement {
-    /// Commands per second, compared with the limit set by signature cost.
+    /// CPU time per write, and the signature operations within it.
     Throughput {
         /// Samples per row; the median is printed.
         #[arg(long, default_value_t = 5)]
@@ -63,13 +69,25 @@ enum Measurement {
         #[arg(long, default_value_t = 4_000)]
         commands: u64,
     },
+    /// CPU time per decision and per write of PBFT and Malachite, with the same signatures.
+    #[cfg(feature = "malachite")]
+    Peers {
+        /// Samples per row; the median is printed.
+        #[arg(long, default_value_t = 5)]
+        samples: usize,
+        /// Decisions per sample. With a multiple of 128, each sample of PBFT has equally many checkpoints.
+        #[arg(long, default_value_t = 512)]
+        decisions: u64,
+    },
 }
 
 fn main() -> anyhow::Result<()> {
     match Arguments::parse().measurement {
-        Measurement::Throughput { samples, commands } => print_throughput(samples, commands),
+        Measurement::Throughput { samples, commands } => print_throughput(samples.max(1), commands),
         Measurement::Messages { picture } => return print_message_costs(picture),
         Measurement::Beside { samples, commands } => overhead::print(samples.max(1), commands),
+        #[cfg(feature = "malachite")]
+        Measurement::Peers { samples, decisions } => peers::print(samples.max(1), decisions.max(1)),
     }
     Ok(())
 }
@@ -79,30 +97,17 @@ struct Sample {
     commands: u64,
     nanos: u64,
     counted: Totals,
-    rates: [f64; 4],
 }
 
 impl Sample {
-    fn per_second(&self) -> f64 {
-        self.commands as f64 * 1e9 / self.nanos as f64
-    }
-
-    /// 1 / Σ(operations per command ÷ operations a second).
-    fn signature_limit(&self) -> f64 {
-        let seconds_per_command = |(total, rate): (&count::OperationTotal, f64)| {
-            let per_command = total.operations as f64 / self.commands as f64;
-            if total.operations == 0 || rate == 0.0 { 0.0 } else { per_command / rate }
-        };
-        1.0 / self.counted.iter().zip(self.rates).map(seconds_per_command).sum::<f64>()
-    }
-
-    fn share_of_limit(&self) -> f64 {
-        self.per_second() / self.signature_limit()
+    fn cpu_us_per_write(&self) -> f64 {
+        self.nanos as f64 / 1e3 / self.commands as f64
     }
 }
 
 fn take_sample<P: BenchProtocol>(batch: u64, bundled: bool, commands: u64) -> Sample {
-    let setup = Setup { nodes: 4, batch, bundled, scheme: Scheme::Real, checkpoint_interval: 128 };
+    let setup =
+        Setup { nodes: 4, batch, bundled, signed_replies: true, scheme: Scheme::Real, checkpoint_interval: 128 };
     let mut cluster = Cluster::<P>::new(setup);
     let measured_commands = commands.div_ceil(batch).max(8) * batch;
 
@@ -118,21 +123,15 @@ fn take_sample<P: BenchProtocol>(batch: u64, bundled: bool, commands: u64) -> Sa
     let after = cluster.keys.totals();
     let counted = [0, 1, 2, 3].map(|kind: usize| after[kind].since(before[kind]));
     let commands = cluster.completed_requests - completed_before;
-
-    // Record a few more batches, whose signature operations are then replayed alone.
-    cluster.keys.start_recording();
-    cluster.run(4 * batch.max(64));
-    Sample { commands, nanos, counted, rates: cluster.keys.replay_rates() }
+    Sample { commands, nanos, counted }
 }
 
 fn print_throughput(samples: usize, commands: u64) {
+    println!("4 replicas and their clients on one core, writes of 16 bytes, Ed25519; the median of {samples} samples");
+    println!("operations are per write; times are microseconds of CPU per write");
     println!(
-        "4 replicas and their clients on one core, commands of 16 bytes, Ed25519; of {samples} samples that of the median share"
-    );
-    println!("operations are for each command; rates are thousands a second; time is in microseconds a command");
-    println!(
-        "{:<9}{:>6} {:<9}{:>9}{:>9}{:>7} |{:>26} |{:>26} |{:>34}",
-        "", "batch", "signed", "ops/s", "limit", "%", "operations", "rates", "time, then the rest"
+        "{:<9}{:>6} {:<10}{:>9}{:>9} |{:>26} |{:>35}",
+        "", "batch", "signed", "writes/s", "CPU", "operations", "time, then the rest"
     );
     for batch in [1, 64, 512] {
         for bundled in [false, true] {
@@ -144,25 +143,23 @@ fn print_throughput(samples: usize, commands: u64) {
             print_throughput_row::<Epochs<Hybrid>>(samples, batch, bundled, commands);
         }
     }
-    println!("operations, rates, time: {}", OPERATION_NAMES.join(", "));
+    println!("operations, time: {}", OPERATION_NAMES.join(", "));
 }
 
 fn print_throughput_row<P: BenchProtocol>(samples: usize, batch: u64, bundled: bool, commands: u64) {
     let mut results: Vec<Sample> = (0..samples).map(|_| take_sample::<P>(batch, bundled, commands)).collect();
-    results.sort_by(|a, b| a.share_of_limit().total_cmp(&b.share_of_limit()));
+    results.sort_by(|a, b| a.cpu_us_per_write().total_cmp(&b.cpu_us_per_write()));
     let median = &results[samples / 2];
     let name = P::NAME;
     let signed = if bundled { "bundled" } else { "one by one" };
     let per_command = |number: u64| number as f64 / median.commands as f64;
     let operations = median.counted.map(|total| format!("{:>6.2}", per_command(total.operations))).concat();
-    let rates = median.rates.map(|rate| format!("{:>6.1}", rate / 1e3)).concat();
     let times = median.counted.map(|total| format!("{:>7.1}", per_command(total.nanos) / 1e3)).concat();
     let other_nanos = median.nanos - median.counted.iter().map(|total| total.nanos).sum::<u64>();
-    let speed = median.per_second();
-    let limit = median.signature_limit();
+    let cpu_us = median.cpu_us_per_write();
+    let writes_per_second = 1e6 / cpu_us;
     println!(
-        "{name:<9}{batch:>6} {signed:<10}{speed:>8.0}{limit:>9.0}{:>7.1} |{operations:>26} |{rates:>26} |{times:>28}{:>7.1}",
-        100.0 * median.share_of_limit(),
+        "{name:<9}{batch:>6} {signed:<10}{writes_per_second:>9.0}{cpu_us:>9.1} |{operations:>26} |{times:>28}{:>7.1}",
         per_command(other_nanos) / 1e3
     );
 }
@@ -178,7 +175,14 @@ pub struct Cost {
 /// Each signed client request is one batch. Measures decision 8 in a run of 16, to exclude the start and the end
 /// of the run.
 fn measure_decision_cost<P: BenchProtocol>(nodes: u32, formula: u64) -> Cost {
-    let setup = Setup { nodes, batch: 1, bundled: false, scheme: Scheme::Cheap, checkpoint_interval: 128 };
+    let setup = Setup {
+        nodes,
+        batch: 1,
+        bundled: false,
+        signed_replies: true,
+        scheme: Scheme::Cheap,
+        checkpoint_interval: 128,
+    };
     let mut cluster = Cluster::<P>::new(setup);
     cluster.traffic = Some(Vec::new());
     cluster.run(16);

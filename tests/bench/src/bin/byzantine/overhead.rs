@@ -64,7 +64,7 @@ fn print_row(batch: u64, signing: Signing, samples: usize, commands: u64) {
 /// Returns the throughput in commands per second of thread CPU time.
 fn commands_per_second<P: BenchProtocol>(batch: u64, signing: Signing, commands: u64) -> f64 {
     let Signing { scheme, bundled, .. } = signing;
-    let setup = Setup { nodes: 4, batch, bundled, scheme, checkpoint_interval: 128 };
+    let setup = Setup { nodes: 4, batch, bundled, signed_replies: true, scheme, checkpoint_interval: 128 };
     let mut cluster = Cluster::<P>::new(setup);
     let is_signed = P::SIGNED && scheme == Scheme::Real;
     let wanted_commands = if is_signed { commands } else { commands * UNSIGNED_FACTOR };
