@@ -188,7 +188,7 @@ impl From<&View> for ViewShape {
                 .iter()
                 .map(|(id, client)| ClientShape {
                     id: id.to_string(),
-                    operations: client.operations.iter().map(operation_shape).collect(),
+                    operations: client.operations.iter().map(|operation| operation_shape(operation)).collect(),
                 })
                 .collect(),
             messages: view

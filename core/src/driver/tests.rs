@@ -216,7 +216,7 @@ fn bundles_are_split_by_size() {
 }
 
 /// Passes `count` requests to the driver, and returns the proposals that it then submits.
-fn submit_requests(leader: &Leader, driver: &mut Driver, count: usize) -> Vec<crate::entry::Proposal> {
+fn submit_requests(leader: &Leader, driver: &mut Driver, count: usize) -> Vec<Proposal> {
     for _ in 0..count {
         let id = RequestId(driver.pending() as u64);
         driver.on_request(&leader.context(), &leader.pressure, id, Request::Submit(Command::new(Bytes::new())));
