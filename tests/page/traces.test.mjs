@@ -1,7 +1,7 @@
 // Tests that the page saves and loads trace files, and rejects a corrupt file with its line number.
 
 import { execFileSync } from "node:child_process";
-import { readFileSync } from "node:fs";
+import { readFileSync, writeFileSync } from "node:fs";
 import { BINARY, expect, ignoreMessages, test } from "../browser/fixtures.mjs";
 
 function dropFile(page, name, text) {
@@ -54,6 +54,7 @@ test("a saved trace reopens and runs again", async ({ lab, page }) => {
 test("a live run is saved as a trace", async ({ cluster, lab, page }) => {
   await lab.open(cluster.live);
   await lab.leader();
+  await expect(page.getByTestId("history")).toHaveText(/^History: \d+ (s|min)\.$/);
   await lab.press("s");
   await expect(page.getByTestId("no-link")).toBeVisible();
   await expect(page.getByTestId("save-trace")).toBeFocused();
@@ -126,4 +127,22 @@ test("the trace module's download is retried, and the latest request wins", asyn
   await lab.chooseScenario("three");
   await finishSlowFile("second.qs-trace");
   await expect(page.getByTestId("recorded")).toHaveCount(0);
+});
+
+test("a trace of many pieces and blocks opens and can be searched", async ({ lab, page }, testInfo) => {
+  const [scenario, trace] = ["long.toml", "long.qs-trace"].map((name) => testInfo.outputPath(name));
+  const client = '[[client]]\noperations = 1000\nthink = "20ms"';
+  writeFileSync(scenario, `protocol = "raft"\nnodes = ["Zürich", "Genève", "Bern"]\nuntil = "8s"\n${client}\n[[step]]\nat = "5s"\ncrash = "Bern"`);
+  execFileSync(BINARY, ["run", scenario, "--trace", trace], { stdio: "ignore" });
+  const text = readFileSync(trace, "utf8");
+  expect(text.length).toBeGreaterThan(1 << 20);
+
+  await lab.open();
+  await dropFile(page, "long.qs-trace", text);
+  await expect(page.getByTestId("recorded")).toContainText("long.qs-trace");
+  await lab.press("/");
+  await page.getByTestId("event-filter").fill("Bern crashed");
+  await expect(page.getByTestId("event-count")).toHaveText("1 found");
+  await lab.press("Enter");
+  await lab.until(({ seconds }) => seconds === 5);
 });

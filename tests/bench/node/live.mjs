@@ -1,6 +1,6 @@
 // node tests/bench/node/live.mjs [--protocol raft] [--rate 1000] [--seconds 60]
 // Measures the live view against separate daemons: how long a leader change and a snapshot transfer stay on the screen,
-// and the view's lag and memory under load. Exits with 1 if a target is missed.
+// and the view's lag, memory and history under load. Exits with 1 if a target is missed.
 // QUORUMSCOPE_BIN and QUORUMSCOPE_PAGE choose the builds, which should be optimised.
 import { spawn } from "node:child_process";
 import { once } from "node:events";
@@ -15,7 +15,7 @@ import { DIST, ROOT, launch, newTab } from "../../../wasm/package/element/test/h
 const BINARY = process.env.QUORUMSCOPE_BIN ?? join(ROOT, "target/release/quorumscope");
 const MIN_VISIBLE_MS = 1_500;
 const MAX_LAG_MS = 10_000;
-const MAX_MEMORY_MB = 1_000;
+const MAX_MEMORY_MB = 128;
 const MAX_IN_FLIGHT = 256;
 /** More sequential writes than a Byzantine replica retains batches. */
 const COMPACTING_WRITES = 300;
@@ -157,6 +157,11 @@ async function measure(page, protocol, write) {
   report("writes/s", Math.round(written / seconds), written / seconds >= 0.95 * options.rate);
   report("largest lag", `${Math.round(lag)} ms, at ${Math.round(frames / seconds)} frames/s`, lag <= MAX_LAG_MS);
   report("memory after each quarter", `${megabytes.join(", ")} MB`, megabytes.at(-1) <= MAX_MEMORY_MB);
+  await page.getByTestId("zoom-all").dispatchEvent("click");
+  await page.evaluate(() => new Promise(requestAnimationFrame));
+  const history = await page.getByTestId("timeline").evaluate((strip) => strip.ariaValueMax - strip.ariaValueMin);
+  const position = await page.getByTestId("position").textContent();
+  console.log(`${protocol}          history: ${Math.round(history)} s, ${position.split(" ").at(-1)} records`);
   report("sampling is stated", sampled, sampled);
   report("console messages", page.messages.join("; ") || "none", page.messages.length === 0);
 }

@@ -1,26 +1,34 @@
 // Measures the cost of a recorded run, compared with an older build. `cargo xtask bench-recording` calls this.
 import { spawnSync } from "node:child_process";
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { mkdtempSync, readdirSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
-import { launch, serve } from "../../../wasm/package/element/test/harness.mjs";
-import { decodeLink } from "../../browser/link.mjs";
+import { ROOT, launch, serve } from "../../../wasm/package/element/test/harness.mjs";
 
-const USAGE = `Measures 20 virtual seconds of seven PBFT nodes with two clients. Give one baseline or both.
+const USAGE = `Measures runs of 20 virtual seconds with two clients and default settings. Give at least one of the first three.
 
   --baseline FILE      an older executable: compares the CPU time and peak memory of \`run\` (needs GNU time)
-  --baseline-page DIR  an older page: compares the time and wasm memory of a seek to the end in Chromium
+  --baseline-page DIR  an older page: compares the CPU time, the wasm memory, seeks and frames in Chromium
+  --large-trace        opens and searches a trace ten times as large as that of any built-in scenario
   --binary FILE        the executable to measure (default: a release build)
   --page DIR           the page to measure (default: dist, from \`cargo xtask page\`)
   --rounds N           the number of interleaved rounds (default: 5)`;
 
-/** A share link to the end of the run. Old and new pages open it alike. */
-const LINK =
-  "#v1.m8xYUJRfkp-cn6Ngq6BUkJRWosRVnJmel1oE4idnpCYWKHHl5aekFgP55lyleSWZYJVGBsVKXNHRyTmZqXklsbFc-QWpRYklmfl5IHVGBgYGXCUZmXnZEKW5JKplNdAz1DNouHWEk4GB4dKKrVu37t50qAAA";
-const { scenario: SCENARIO, seconds: SECONDS } = decodeLink(LINK);
-/** The clients of this run also keep writing until its end. */
-const TENFOLD = SCENARIO.replace(/(until = "|operations = )(\d+)/g, (_, key, value) => key + value * 10);
+const SECONDS = 20;
+const CLIENTS = '[[client]]\noperations = 100000\nthink = "20ms"\n'.repeat(2);
+const scenarioOf = (protocol, nodes, { seconds = SECONDS, settings = "" } = {}) =>
+  `name = "Benchmark"\nprotocol = "${protocol}"\nnodes = ${nodes}\nuntil = "${seconds}s"\n${settings}\n${CLIENTS}`;
+const SCENARIO = scenarioOf("pbft", 7);
+const TENFOLD = scenarioOf("pbft", 7, { seconds: 10 * SECONDS });
+const PAGE_CASES = {
+  "five Raft nodes": scenarioOf("raft", 5),
+  "seven PBFT nodes": SCENARIO,
+  "seven PBFT nodes with Ed25519": scenarioOf("pbft", 7, { settings: 'signer = "real"' }),
+};
+const BUILT_IN_DIRECTORIES = ["scenarios", "web/figure/scenarios"];
+const SEEKS = 100;
+const FRAMES = 200;
 const TIMEOUT_MS = 300_000;
 
 function measureRun(binary, scenario, { isTraced = false } = {}) {
@@ -40,14 +48,54 @@ function measureRun(binary, scenario, { isTraced = false } = {}) {
   }
 }
 
-/** Runs in the page. Opens `link`, and returns the seconds until its cursor is drawn. */
-async function seek([link, seconds]) {
-  const frame = () => new Promise(requestAnimationFrame);
-  const start = performance.now();
-  location.hash = link;
-  while (Number(document.querySelector("[data-testid=timeline]")?.ariaValueNow) !== seconds) await frame();
-  await frame();
-  return (performance.now() - start) / 1000;
+const quantile = (values, share) => values.toSorted((a, b) => a - b)[Math.ceil(values.length * share) - 1];
+
+/** Runs in the page. Clicks scattered times on the timeline, and returns the milliseconds until each is in the DOM. */
+async function seekAround(count) {
+  const strip = document.querySelector("[data-testid=timeline]");
+  const { left, top, width } = strip.getBoundingClientRect();
+  const times = [];
+  for (let seek = 1; seek <= count; seek++) {
+    await new Promise((resolve) => requestAnimationFrame(() => setTimeout(resolve)));
+    const drawn = new Promise((resolve) => {
+      new MutationObserver((_, observer) => resolve(observer.disconnect())).observe(strip, {
+        attributeFilter: ["aria-valuenow"],
+      });
+    });
+    const clientX = left + width * (0.05 + 0.85 * ((seek * 0.618_034) % 1));
+    const start = performance.now();
+    for (const type of ["pointerdown", "pointerup"])
+      strip.dispatchEvent(new PointerEvent(type, { clientX, clientY: top + 10, pointerId: 1, bubbles: true }));
+    await drawn;
+    times.push(performance.now() - start);
+  }
+  return times;
+}
+
+/** Plays from the cursor, and returns the script times of the frames. */
+async function playFrames(page) {
+  await page.evaluate(() => window.__quorumscope_frames());
+  await page.getByTestId("play").dispatchEvent("click");
+  const times = [];
+  while (times.length < FRAMES) {
+    await page.waitForTimeout(500);
+    times.push(...(await page.evaluate(() => window.__quorumscope_frames())));
+  }
+  return times;
+}
+
+/** Drops a file on the page. */
+async function openFile(page, file) {
+  await page.evaluate(() => {
+    const input = Object.assign(document.createElement("input"), { type: "file", id: "bench-file", hidden: true });
+    document.body.append(input);
+  });
+  await page.setInputFiles("#bench-file", file);
+  await page.evaluate(() => {
+    const dataTransfer = new DataTransfer();
+    dataTransfer.items.add(document.querySelector("#bench-file").files[0]);
+    dispatchEvent(new DragEvent("drop", { dataTransfer, cancelable: true }));
+  });
 }
 
 /** Runs in the page or its worker. Wasm memory never shrinks, so its size is the peak. */
@@ -63,30 +111,102 @@ async function rendererSeconds(browser) {
   return processInfo.filter(({ type }) => type === "renderer").reduce((sum, { cpuTime }) => sum + cpuTime, 0);
 }
 
-async function measureSeek(directory) {
+/** Opens the laboratory in a new browser, and returns the result of `measure`. */
+async function inLaboratory(directory, measure) {
   const server = await serve(directory);
   const browser = await launch();
   const timeout = setTimeout(() => browser.close(), TIMEOUT_MS);
   try {
     const page = await browser.newPage({ viewport: { width: 1440, height: 900 } });
+    page.setDefaultTimeout(TIMEOUT_MS);
     await page.goto(`${server.url}/#laboratory`);
-    await page.waitForSelector("body:not(:has(.computing)) [data-node]", { timeout: TIMEOUT_MS });
-    const cpuBefore = await rendererSeconds(browser);
-    const seconds = await page.evaluate(seek, [LINK, SECONDS]);
-    const cpu = (await rendererSeconds(browser)) - cpuBefore;
-    const inPage = await page.evaluate(wasmMegabytes);
-    const inWorker = await page.workers()[0].evaluate(wasmMegabytes);
-    return {
-      "seek, s": seconds,
-      "CPU, s": cpu,
-      "wasm MB": inPage + inWorker,
-      "in the page": inPage,
-      "in the worker": inWorker,
-    };
+    await page.waitForSelector("body:not(:has(.computing)) [data-node]");
+    return await measure(page, browser);
   } finally {
     clearTimeout(timeout);
     await browser.close();
     server.close();
+  }
+}
+
+/** The timeline's memory is the growth of the page's wasm memory, so it includes everything that a run needs briefly. */
+const measureSeek = (directory, scenario) =>
+  inLaboratory(directory, async (page, browser) => {
+    const emptyMegabytes = await page.evaluate(wasmMegabytes);
+    await openFile(page, { name: "benchmark.toml", mimeType: "text/plain", buffer: Buffer.from(scenario) });
+    await page.waitForFunction(
+      () => document.querySelector("input[role=combobox]").value === "Benchmark" && !document.querySelector(".computing"),
+    );
+
+    const cpuBefore = await rendererSeconds(browser);
+    const start = performance.now();
+    await page.keyboard.press("End");
+    const isAtEnd = (end) => Number(document.querySelector("[data-testid=timeline]").ariaValueNow) >= end;
+    await page.waitForFunction(isAtEnd, SECONDS, { polling: 50 });
+    const seconds = (performance.now() - start) / 1000;
+    const cpu = (await rendererSeconds(browser)) - cpuBefore;
+    const recordedMegabytes = await page.evaluate(wasmMegabytes);
+
+    await page.getByTestId("zoom-all").dispatchEvent("click");
+    const seeks = await page.evaluate(seekAround, SEEKS);
+    const frames = await playFrames(page);
+    return {
+      "seek to the end, s": seconds,
+      "its CPU, s": cpu,
+      "timeline, MB": recordedMegabytes - emptyMegabytes,
+      "after seeks and frames, MB": (await page.evaluate(wasmMegabytes)) - emptyMegabytes,
+      "worker, MB": await page.workers()[0].evaluate(wasmMegabytes),
+      "seek p99, ms": quantile(seeks, 0.99),
+      "frame p99, ms": quantile(frames, 0.99),
+    };
+  });
+
+/** Runs a scenario file, and returns the size of its trace. A scenario may end with a violation. */
+function writeTrace(scenarioFile, traceFile) {
+  rmSync(traceFile, { force: true });
+  spawnSync(binary, ["run", scenarioFile, "--trace", traceFile]);
+  return statSync(traceFile, { throwIfNoEntry: false })?.size ?? 0;
+}
+
+async function measureLargeTrace() {
+  const directory = mkdtempSync(join(tmpdir(), "bench-recording-"));
+  try {
+    const trace = join(directory, "large.qs-trace");
+    let largest = { bytes: 0 };
+    for (const parent of BUILT_IN_DIRECTORIES) {
+      for (const name of readdirSync(join(ROOT, parent)).filter((name) => name.endsWith(".toml"))) {
+        const bytes = writeTrace(join(ROOT, parent, name), trace);
+        if (bytes > largest.bytes) largest = { name, bytes };
+      }
+    }
+
+    const scenario = join(directory, "large.toml");
+    const writeRunOf = (seconds) => {
+      const lateCrash = `[[step]]\nat = "${seconds - 1}s"\ncrash = "n3"\n`;
+      writeFileSync(scenario, scenarioOf("pbft", 7, { seconds }) + lateCrash);
+      return writeTrace(scenario, trace);
+    };
+    const bytesPerSecond = writeRunOf(5) / 5;
+    const bytes = writeRunOf(Math.ceil((10.5 * largest.bytes) / bytesPerSecond));
+    console.log(`The largest built-in trace has ${largest.bytes} bytes (${largest.name}), and this one ${bytes}.`);
+
+    await inLaboratory(options.page, async (page) => {
+      const start = performance.now();
+      await openFile(page, trace);
+      await page.getByTestId("recorded").waitFor();
+      const opened = performance.now();
+      await page.keyboard.press("/");
+      await page.getByTestId("event-filter").fill("n3 crashed");
+      await page.getByTestId("event-count").getByText(/^1 found$/).waitFor();
+      console.table({
+        records: await page.getByTestId("position").textContent(),
+        "opening, s": Math.round(opened - start) / 1000,
+        "search for a late crash, s": Math.round(performance.now() - opened) / 1000,
+        "wasm MB": await page.evaluate(wasmMegabytes),
+      });
+    });
+  } finally {
+    rmSync(directory, { recursive: true });
   }
 }
 
@@ -113,15 +233,16 @@ const { values: options } = parseArgs({
   options: {
     baseline: { type: "string" },
     "baseline-page": { type: "string" },
+    "large-trace": { type: "boolean" },
     binary: { type: "string" },
     page: { type: "string", default: "dist" },
     rounds: { type: "string", default: "5" },
     help: { type: "boolean" },
   },
 });
-const { baseline, binary, "baseline-page": baselinePage } = options;
+const { baseline, binary, "baseline-page": baselinePage, "large-trace": hasLargeTrace } = options;
 const rounds = Number(options.rounds);
-if (options.help || !(baseline ? binary : baselinePage) || !(rounds >= 1)) {
+if (options.help || !(baseline || hasLargeTrace ? binary : baselinePage) || !(rounds >= 1)) {
   console.log(USAGE);
   process.exit(options.help ? 0 : 2);
 }
@@ -138,8 +259,11 @@ if (baseline) {
   });
 }
 if (baselinePage) {
-  await compare("seek to the end in Chromium", {
-    baseline: () => measureSeek(baselinePage),
-    "this build": () => measureSeek(options.page),
-  });
+  for (const [title, scenario] of Object.entries(PAGE_CASES)) {
+    await compare(`${title} in Chromium`, {
+      baseline: () => measureSeek(baselinePage, scenario),
+      "this build": () => measureSeek(options.page, scenario),
+    });
+  }
 }
+if (hasLargeTrace) await measureLargeTrace();

@@ -21,7 +21,7 @@
 //! | sailing-proto 0.0 | on | on | 1 MiB per append, window of 4,096 messages, proposals of a batch flushed together, our stores (it has none) |
 //! | openraft 0.10 | off | unsupported | 512 entries per append, our store and network, a single-threaded tokio runtime, no ticks |
 //!
-//! quorumscope, raft-io and omnipaxos use their log as their store. The others also write each entry to a store.
+//! raft-io and omnipaxos use their log as their store. The others also write each entry to a store.
 //!
 //! Logs are compacted every 8,192 commands while the cluster is idle, or whenever the crate itself decides to
 //! (quorumscope, sailing, openraft).
