@@ -17,19 +17,23 @@ const USAGE = `Measures runs of 20 virtual seconds with two clients and default 
 
 const SECONDS = 20;
 const CLIENTS = '[[client]]\noperations = 100000\nthink = "20ms"\n'.repeat(2);
-const scenarioOf = (protocol, nodes, { seconds = SECONDS, settings = "" } = {}) =>
-  `name = "Benchmark"\nprotocol = "${protocol}"\nnodes = ${nodes}\nuntil = "${seconds}s"\n${settings}\n${CLIENTS}`;
+const scenarioOf = (protocol, nodes, { seconds = SECONDS } = {}) =>
+  `protocol = "${protocol}"\nnodes = ${nodes}\nuntil = "${seconds}s"\n${CLIENTS}`;
 const SCENARIO = scenarioOf("pbft", 7);
 const TENFOLD = scenarioOf("pbft", 7, { seconds: 10 * SECONDS });
-const PAGE_CASES = {
-  "five Raft nodes": scenarioOf("raft", 5),
-  "seven PBFT nodes": SCENARIO,
-  "seven PBFT nodes with Ed25519": scenarioOf("pbft", 7, { settings: 'signer = "real"' }),
+/** Share links to the end of such runs. Each page applies its own defaults. */
+const LINKS = {
+  "five Raft nodes":
+    "#v1.a2MsKMovyU_Oz1GwVVAqSkwrUeLKy09JLQZyTblK80oywRJGBsVKXNHRyTmZqXklsbFc-QWpRYklmfl5IHWGBiDAVZKRmZcNUZxLsmp2Az1DPQNtw4ZbRzgZGBh2TD69-Gz7891KAA",
+  "seven PBFT nodes":
+    "#v1.a2MsKMovyU_Oz1GwVVAqSEorUeLKy09JLQZyzblK80oywRJGBsVKXNHRyTmZqXklsbFc-QWpRYklmfl5IHWGBiDAVZKRmZcNUZxLsmp2Az1DPQNtw4ZbRzgZGBiObPt3_uXr7Q0TGAE",
+  "seven PBFT nodes with Ed25519":
+    "#v1.m8ZYUJRfkp-cn6Ngq6BUkJRWosSVl5-SWgzkmnOV5pVkgiWMDIqVuIoz0_NSi0DcotTEHCWu6OjknMzUvJLYWK78gtSixJLM_DyQPkMDEOAqycjMy4Zozi0mVTW7gZ6hnoG2YcOtI5wMDAwLXqxecWn-n-nRAA",
 };
 const BUILT_IN_DIRECTORIES = ["scenarios", "web/figure/scenarios"];
 const SEEKS = 100;
 const FRAMES = 200;
-const TIMEOUT_MS = 300_000;
+const TIMEOUT_MS = 120_000;
 
 function measureRun(binary, scenario, { isTraced = false } = {}) {
   const directory = mkdtempSync(join(tmpdir(), "bench-recording-"));
@@ -130,18 +134,13 @@ async function inLaboratory(directory, measure) {
 }
 
 /** The timeline's memory is the growth of the page's wasm memory, so it includes everything that a run needs briefly. */
-const measureSeek = (directory, scenario) =>
+const measureSeek = (directory, link) =>
   inLaboratory(directory, async (page, browser) => {
     const emptyMegabytes = await page.evaluate(wasmMegabytes);
-    await openFile(page, { name: "benchmark.toml", mimeType: "text/plain", buffer: Buffer.from(scenario) });
-    await page.waitForFunction(
-      () => document.querySelector("input[role=combobox]").value === "Benchmark" && !document.querySelector(".computing"),
-    );
-
     const cpuBefore = await rendererSeconds(browser);
     const start = performance.now();
-    await page.keyboard.press("End");
-    const isAtEnd = (end) => Number(document.querySelector("[data-testid=timeline]").ariaValueNow) >= end;
+    await page.evaluate((link) => (location.hash = link), link);
+    const isAtEnd = (end) => Number(document.querySelector("[data-testid=timeline]")?.ariaValueNow) >= end;
     await page.waitForFunction(isAtEnd, SECONDS, { polling: 50 });
     const seconds = (performance.now() - start) / 1000;
     const cpu = (await rendererSeconds(browser)) - cpuBefore;
@@ -259,10 +258,10 @@ if (baseline) {
   });
 }
 if (baselinePage) {
-  for (const [title, scenario] of Object.entries(PAGE_CASES)) {
+  for (const [title, link] of Object.entries(LINKS)) {
     await compare(`${title} in Chromium`, {
-      baseline: () => measureSeek(baselinePage, scenario),
-      "this build": () => measureSeek(options.page, scenario),
+      baseline: () => measureSeek(baselinePage, link),
+      "this build": () => measureSeek(options.page, link),
     });
   }
 }

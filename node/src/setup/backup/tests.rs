@@ -95,7 +95,7 @@ fn decode_rejects_bit_flips_and_truncation() {
             flipped[offset] ^= 4;
             let expected = match offset {
                 0..8 => BackupError::NotABackup,
-                8 if flipped[8] == super::application::LAYOUT => BackupError::Application,
+                8 if flipped[8] == application::LAYOUT => BackupError::Application,
                 8 => BackupError::Version(flipped[8]),
                 _ => BackupError::Corrupt,
             };
