@@ -9,6 +9,7 @@
 //! `explanation` next.
 
 mod archive;
+mod encoded;
 mod reader;
 #[cfg(test)]
 mod tests;
@@ -23,7 +24,8 @@ use quorumscope_core::replica::epoch;
 use quorumscope_core::types::{LogIndex, NodeId, RecordId, Term, Time};
 use strum::EnumCount;
 
-use archive::{Archive, BLOCK_RECORDS, CompressedBlocks, Key};
+use archive::{Archive, CompressedBlocks, Key};
+pub use encoded::EncodedRecords;
 pub use reader::Reader;
 
 use super::describe::{Description, Succession};
@@ -36,9 +38,6 @@ pub const MAX_RECORDS: u64 = 4_000_000;
 
 /// The number of records dropped at once when there are too many.
 const SEGMENT_RECORDS: usize = 262_144;
-
-/// The number of newest records that are never compressed.
-const RECENT_RECORDS: usize = 512;
 
 /// The minimum number of records between two keyframes.
 const MIN_KEYFRAME_SPACING: usize = 256;
@@ -139,6 +138,7 @@ struct Duplicate {
 pub struct Timeline {
     /// The records before `recent`, if the timeline is compressed.
     archive: Option<Box<dyn Archive>>,
+    /// The records of the archive's open block, or all records if there is no archive.
     recent: VecDeque<Arc<Record>>,
     /// The number of retained records before `recent`.
     archived_count: u64,
@@ -225,15 +225,28 @@ impl Timeline {
     pub fn push_observed(&mut self, records: Vec<Record>, observe: &mut dyn FnMut(u64, &Record, &View)) {
         for record in records {
             observe(self.dropped + self.len(), &record, &self.end_view);
-            self.add_record(record);
+            self.add_record(record, None);
         }
+        self.limit_memory();
+    }
+
+    /// Like [`Self::push_observed`], but decodes one record at a time.
+    pub fn push_encoded(&mut self, records: &EncodedRecords, observe: &mut dyn FnMut(u64, &Record, &View)) {
+        for (record, encoding) in encoded::decode(&records.0) {
+            observe(self.dropped + self.len(), &record, &self.end_view);
+            self.add_record(record, Some(encoding));
+        }
+        self.limit_memory();
+    }
+
+    fn limit_memory(&mut self) {
         while self.len() > MAX_RECORDS {
             self.drop_oldest(SEGMENT_RECORDS);
         }
         self.release_unused();
     }
 
-    fn add_record(&mut self, record: Record) {
+    fn add_record(&mut self, record: Record, encoding: Option<&[u8]>) {
         let last_keyframe = self.keyframes.last().map_or(0, |(position, _)| *position);
         let position = self.len() as usize;
         let distance = position - last_keyframe;
@@ -259,11 +272,26 @@ impl Timeline {
             self.marks.push(Mark { at: record.at, position: position as u64 + 1, node: record.node, kind });
         }
 
-        self.recent.push_back(Arc::new(record));
-        if let Some(archive) = &mut self.archive
-            && self.recent.len() >= RECENT_RECORDS + BLOCK_RECORDS
-        {
-            self.archived_count += archive.append(self.dropped + self.archived_count, &mut self.recent) as u64;
+        self.store(Arc::new(record), encoding);
+    }
+
+    fn store(&mut self, record: Arc<Record>, encoding: Option<&[u8]>) {
+        let run_position = self.dropped + self.len();
+        let is_block_complete =
+            self.archive.as_mut().is_some_and(|archive| archive.append(run_position, &record, encoding));
+        self.recent.push_back(record);
+        if is_block_complete {
+            self.archived_count = self.len();
+            self.recent.clear();
+        }
+    }
+
+    /// Makes the archive's open block hold the records in `recent` again, after some have been removed.
+    fn rebuild_open_block(&mut self) {
+        let Some(archive) = &mut self.archive else { return };
+        archive.discard_open_block();
+        for record in core::mem::take(&mut self.recent) {
+            self.store(record, None);
         }
     }
 
@@ -512,6 +540,7 @@ impl Timeline {
             self.archived_count = position - self.recent.len() as u64;
         }
         self.recent.truncate((position - self.archived_count) as usize);
+        self.rebuild_open_block();
 
         // Forget what the discarded records have added.
         let last_time = position.checked_sub(1).and_then(|last| self.record(last)).map_or(Time(0), |record| record.at);
@@ -537,6 +566,7 @@ impl Timeline {
         if let Some(archive) = &mut self.archive {
             archive.drop_before(self.dropped);
         }
+        self.rebuild_open_block();
 
         // Shift all positions down by `count`.
         self.keyframes.retain(|(keyframe_at, _)| *keyframe_at > count);

@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use quorumscope_core::entry::{Entry, EntryKind};
+use quorumscope_core::entry::EntryKind;
 use quorumscope_core::record::{Body, DiskSpeed, Names, Record, StreamStart};
 use quorumscope_core::types::{LogIndex, NodeId, Term, Time};
 use quorumscope_lab::presentation::chart::{Chart, Charts};
@@ -13,7 +13,7 @@ use quorumscope_lab::presentation::explanation::committed::{CommitSupport, commi
 use quorumscope_lab::presentation::lanes::Lanes;
 use quorumscope_lab::presentation::narration::{Caption, Conditions, Episode, Narrator};
 use quorumscope_lab::presentation::state::MAX_REPLAYED_INDEX;
-use quorumscope_lab::presentation::timeline::{Mark, MarkKind, TermBand, Timeline};
+use quorumscope_lab::presentation::timeline::{EncodedRecords, Mark, MarkKind, TermBand, Timeline};
 use quorumscope_lab::presentation::view_model::RingStyle;
 use quorumscope_lab::protocols::ProtocolName;
 use quorumscope_lab::view::View;
@@ -193,17 +193,25 @@ impl Cursor {
 
     /// Appends records without moving the cursor.
     pub fn push(&mut self, records: Vec<Record>, known_until: Time) {
-        // Entries from a discarded future stay here until they are overwritten; none of them is decided. An edge's
-        // elided entry has no payload, so it must not replace a voter's copy.
-        for entry in records.iter().flat_map(appended_entries) {
-            if entry.kind != EntryKind::Elided && entry.index <= MAX_REPLAYED_INDEX {
-                self.written_entries.insert((entry.index, entry.term), entry);
-            }
-        }
         self.timeline.push_observed(records, &mut |position, record, view| {
             self.narrator.observe(position, record, view);
             self.gaps.observe(record);
+            remember_entries(&mut self.written_entries, record);
         });
+        self.on_pushed(known_until);
+    }
+
+    /// Like [`Self::push`], for records in the wire format.
+    pub fn push_encoded(&mut self, records: &EncodedRecords, known_until: Time) {
+        self.timeline.push_encoded(records, &mut |position, record, view| {
+            self.narrator.observe(position, record, view);
+            self.gaps.observe(record);
+            remember_entries(&mut self.written_entries, record);
+        });
+        self.on_pushed(known_until);
+    }
+
+    fn on_pushed(&mut self, known_until: Time) {
         self.narrator.forget_before(self.timeline.dropped());
         self.known_until = self.known_until.max(Micros::from(known_until));
         self.refresh_marks();
@@ -592,8 +600,15 @@ pub fn to_record_time(time: Micros) -> Time {
     Time(time.whole_micros())
 }
 
-/// Returns the log entries that a `WriteBegan` record appends.
-fn appended_entries(record: &Record) -> impl Iterator<Item = Arc<Entry>> {
-    let write = if let Body::WriteBegan(write) = &record.body { Some(write) } else { None };
-    write.into_iter().flat_map(|write| write.append.shared())
+/// Keeps the log entries that a `WriteBegan` record appends, as far as a replay may need them.
+///
+/// Entries from a discarded future stay until they are overwritten; none of them is decided. An edge's elided entry has
+/// no payload, so it must not replace a voter's copy.
+fn remember_entries(written_entries: &mut WrittenEntries, record: &Record) {
+    let Body::WriteBegan(write) = &record.body else { return };
+    for entry in write.append.shared() {
+        if entry.kind != EntryKind::Elided && entry.index <= MAX_REPLAYED_INDEX {
+            written_entries.insert((entry.index, entry.term), entry);
+        }
+    }
 }

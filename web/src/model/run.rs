@@ -244,7 +244,7 @@ impl Run {
     pub(super) fn on_response(&mut self, response: Response, linger: Micros) -> Vec<Effect> {
         match response {
             Response::Opened { scenario } => self.reset(Origin::Simulation, scenario.as_str().into()),
-            Response::Records { records, known_until } => self.cursor.push(records, known_until),
+            Response::Records { records, known_until } => self.cursor.push_encoded(&records, known_until),
             Response::Executed { at, scenario } => return self.on_command_applied(at, scenario.as_str().into()),
             Response::Rejected { .. } => {
                 if matches!(self.last_command.take(), Some((_, Command::Propose { .. }))) {

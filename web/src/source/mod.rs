@@ -6,6 +6,7 @@
 
 use quorumscope_core::record::{Command, Record};
 use quorumscope_core::types::{NodeId, Time};
+use quorumscope_lab::presentation::timeline::EncodedRecords;
 use quorumscope_lab::protocols::Feature;
 use quorumscope_lab::scenario::StepSummary;
 use quorumscope_lab::view::View;
@@ -72,7 +73,7 @@ pub enum Response {
     /// More records.
     Records {
         /// The new records, in order.
-        records: Vec<Record>,
+        records: EncodedRecords,
         /// Every record up to this time is known now.
         known_until: Time,
     },

@@ -9,6 +9,7 @@ use std::rc::Rc;
 
 use quorumscope_core::record::Command;
 use quorumscope_core::types::{Time, TimeDelta};
+use quorumscope_lab::presentation::timeline::EncodedRecords;
 use quorumscope_lab::scenario::{Run, Scenario, ScenarioError};
 use yew::Callback;
 
@@ -87,7 +88,7 @@ impl Engine {
             let batch = if now + LONG_SEEK < until.min(run.until()) { LONG_BATCH } else { BATCH };
             let batch_end = (now + batch).min(until).max(now);
             run.run_until(batch_end);
-            let records = run.take_records();
+            let records = EncodedRecords::new(&run.take_records());
             let known_until = run.simulation().now().max(batch_end);
             for (at, error) in run.take_skipped() {
                 respond(Response::Skipped { at, reason: error.message });
@@ -129,7 +130,7 @@ impl Engine {
                     self.keyframes.pop_back();
                 }
                 respond(Response::Executed { at, scenario: self.scenario_text(&run) });
-                respond(Response::Records { records: run.take_records(), known_until: at });
+                respond(Response::Records { records: EncodedRecords::new(&run.take_records()), known_until: at });
                 // Older keyframes lack this step, so a seek to a later moment must start here.
                 self.keyframes.push_back(run.clone());
                 self.run = Some(run);

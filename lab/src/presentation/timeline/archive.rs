@@ -13,8 +13,10 @@ use std::sync::Arc;
 use quorumscope_core::record::{Body, Record};
 use quorumscope_core::types::{LogIndex, NodeId, RecordId, Time};
 
+use super::encoded::{decode, encode_onto};
+
 /// The maximum number of records in a block. Decoding one takes a small part of an animation frame.
-pub(super) const BLOCK_RECORDS: usize = 512;
+const BLOCK_RECORDS: usize = 512;
 
 /// A block ends early once its records take this many bytes before compression.
 const BLOCK_BYTES: usize = 128 << 10;
@@ -94,8 +96,12 @@ struct KeyRange {
 /// Storage for older records. [`CompressedBlocks`] is the only implementation. The trait keeps it, and the codecs of all
 /// records, out of a wasm module that does not compress its timeline.
 pub(super) trait Archive: Debug {
-    /// Moves one block of records from the front of `records`, which starts at `position`. Returns their number.
-    fn append(&mut self, position: u64, records: &mut VecDeque<Arc<Record>>) -> usize;
+    /// Adds the record at `position` to the open block. `encoding` saves encoding the record, if the caller has it.
+    /// Returns whether the block is complete. Only then do the other methods find its records.
+    fn append(&mut self, position: u64, record: &Record, encoding: Option<&[u8]>) -> bool;
+
+    /// Empties the open block.
+    fn discard_open_block(&mut self);
 
     fn record(&self, position: u64) -> Option<Arc<Record>>;
 
@@ -125,7 +131,16 @@ pub(super) trait Archive: Debug {
 pub(super) struct CompressedBlocks {
     /// Consecutive blocks, oldest first.
     blocks: VecDeque<Block>,
+    open_block: OpenBlock,
     cache: RefCell<Cache>,
+}
+
+/// The records after the last block.
+#[derive(Debug, Default)]
+struct OpenBlock {
+    record_count: usize,
+    key_ranges: Vec<KeyRange>,
+    bytes: Vec<u8>,
 }
 
 #[derive(Debug)]
@@ -162,13 +177,7 @@ impl Block {
     /// Decoding cannot fail, because `append` has written the bytes. If it did, the records would merely be missing.
     fn decode(&self) -> Vec<Arc<Record>> {
         let bytes = lz4_flex::block::decompress_size_prepended(&self.compressed).unwrap_or_default();
-        let mut records = Vec::with_capacity(BLOCK_RECORDS);
-        let mut remaining = bytes.as_slice();
-        while let Ok((record, rest)) = postcard::take_from_bytes(remaining) {
-            records.push(Arc::new(record));
-            remaining = rest;
-        }
-        records
+        decode(&bytes).map(|(record, _)| Arc::new(record)).collect()
     }
 }
 
@@ -208,32 +217,33 @@ impl CompressedBlocks {
 }
 
 impl Archive for CompressedBlocks {
-    fn append(&mut self, position: u64, records: &mut VecDeque<Arc<Record>>) -> usize {
-        let mut bytes = Vec::new();
-        let mut key_ranges = Vec::new();
-        let mut count = 0;
-        let mut end_time = Time(0);
-        while count < BLOCK_RECORDS
-            && bytes.len() < BLOCK_BYTES
-            && let Some(record) = records.front()
-            && let Ok(encoded) = postcard::to_allocvec(&**record)
-        {
-            bytes.extend_from_slice(&encoded);
-            for key in Key::all_of(record) {
-                add_key(&mut key_ranges, key);
-            }
-            end_time = record.at;
-            count += 1;
-            records.pop_front();
+    fn append(&mut self, position: u64, record: &Record, encoding: Option<&[u8]>) -> bool {
+        let open = &mut self.open_block;
+        match encoding {
+            Some(encoding) => open.bytes.extend_from_slice(encoding),
+            None => open.bytes = encode_onto(core::mem::take(&mut open.bytes), record),
+        }
+        for key in Key::all_of(record) {
+            add_key(&mut open.key_ranges, key);
+        }
+        open.record_count += 1;
+        if open.record_count < BLOCK_RECORDS && open.bytes.len() < BLOCK_BYTES {
+            return false;
         }
 
-        if count > 0 {
-            // A copy, because shrinking the compressor's buffer in place would fragment the heap.
-            let compressed = lz4_flex::block::compress_prepend_size(&bytes).as_slice().into();
-            let positions = position..position + count as u64;
-            self.blocks.push_back(Block { positions, end_time, key_ranges: key_ranges.into(), compressed });
-        }
-        count
+        // Copies, because shrinking the buffers in place would fragment the heap.
+        self.blocks.push_back(Block {
+            positions: position + 1 - open.record_count as u64..position + 1,
+            end_time: record.at,
+            key_ranges: open.key_ranges.as_slice().into(),
+            compressed: lz4_flex::block::compress_prepend_size(&open.bytes).as_slice().into(),
+        });
+        self.discard_open_block();
+        true
+    }
+
+    fn discard_open_block(&mut self) {
+        self.open_block = OpenBlock::default();
     }
 
     fn record(&self, position: u64) -> Option<Arc<Record>> {
@@ -327,10 +337,9 @@ mod tests {
             body: Body::Halted { fault: "x".repeat(text_bytes) },
             evaluations: Vec::new(),
         };
-        let mut records: VecDeque<_> = (0..count).map(record).map(Arc::new).collect();
         let mut archive = CompressedBlocks::default();
-        while !records.is_empty() {
-            archive.append(count - records.len() as u64, &mut records);
+        for position in 0..count {
+            archive.append(position, &record(position), None);
         }
         archive
     }

@@ -6,7 +6,7 @@ use quorumscope_core::protocols::raft::Switches;
 use quorumscope_core::record::{Body, Command, Names, Record};
 use quorumscope_core::types::{ClientId, LogIndex, MonoTime, NodeId, RecordId, Term, Time, TimeDelta};
 
-use super::{MAX_MARKS, MarkKind, Timeline};
+use super::{EncodedRecords, MAX_MARKS, MarkKind, Timeline};
 use crate::presentation::search::Query;
 use crate::presentation::step::{Step, find};
 use crate::protocols::ProtocolName;
@@ -355,7 +355,7 @@ fn compressed_timeline_matches_plain_list() {
         }
         let mut timeline = Timeline::compressed();
         for batch in records.chunks(1 + seed as usize * 300) {
-            timeline.push(batch.to_vec());
+            timeline.push_encoded(&EncodedRecords::new(batch), &mut |_, _, _| {});
         }
         assert_matches_list(&mut timeline, &records, &case);
 
@@ -366,6 +366,8 @@ fn compressed_timeline_matches_plain_list() {
             timeline.truncate_after(kept as u64);
             assert_matches_list(&mut timeline, &records[..dropped + kept], &case);
         }
+        // This drop reaches into the open block.
+        timeline.drop_oldest(50);
         timeline.push(records[dropped + 100..].to_vec());
         assert_matches_list(&mut timeline, &records, &case);
     }

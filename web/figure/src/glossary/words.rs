@@ -173,7 +173,10 @@ pub const WORDS: &[GlossaryEntry] = &[
     ("batch", "Requests that are ordered together, under one sequence number."),
     ("sequence number", "The position of a batch in the order of all batches."),
     ("digest", "A short hash that identifies a batch, a block or a state."),
-    ("certificate", "A quorum's signed votes for the same value. Any node can verify it without trusting the sender. A simulation has ideal signatures, which no node can forge, unless its scenario selects Ed25519."),
+    (
+        "certificate",
+        "A quorum's signed votes for the same value. Any node can verify it without trusting the sender. A simulation has ideal signatures, which no node can forge, unless its scenario selects Ed25519.",
+    ),
     ("checkpoint", "A replica's state after a certain sequence number. The replica signs its digest."),
     (
         "stable checkpoint",
