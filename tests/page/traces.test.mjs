@@ -132,7 +132,7 @@ test("the trace module's download is retried, and the latest request wins", asyn
 test("a trace of many pieces and blocks opens and can be searched", async ({ lab, page }, testInfo) => {
   const [scenario, trace] = ["long.toml", "long.qs-trace"].map((name) => testInfo.outputPath(name));
   const client = '[[client]]\noperations = 1000\nthink = "20ms"';
-  writeFileSync(scenario, `protocol = "raft"\nnodes = ["Zürich", "Genève", "Bern"]\nuntil = "8s"\n${client}\n[[step]]\nat = "5s"\ncrash = "Bern"`);
+  writeFileSync(scenario, `name = "long"\nprotocol = "raft"\nnodes = ["Zürich", "Genève", "Bern"]\nuntil = "8s"\n${client}\n[[step]]\nat = "5s"\ncrash = "Bern"`);
   execFileSync(BINARY, ["run", scenario, "--trace", trace], { stdio: "ignore" });
   const text = readFileSync(trace, "utf8");
   expect(text.length).toBeGreaterThan(1 << 20);
@@ -145,4 +145,12 @@ test("a trace of many pieces and blocks opens and can be searched", async ({ lab
   await expect(page.getByTestId("event-count")).toHaveText("1 found");
   await lab.press("Enter");
   await lab.until(({ seconds }) => seconds === 5);
+
+  // Saving must not decode all records at once: Live would drop its history to make up for that memory.
+  const wasmBytes = () =>
+    page.evaluate(async () => (await import("./laboratory/quorumscope_web.js")).initSync().memory.buffer.byteLength);
+  const bytesBefore = await wasmBytes();
+  const saved = await save(lab, "long.qs-trace");
+  expect(saved.slice(saved.indexOf("\n")) === text.slice(text.indexOf("\n"))).toBe(true);
+  expect((await wasmBytes()) - bytesBefore).toBeLessThan(text.length / 2);
 });

@@ -22,6 +22,9 @@ pub(crate) use phases::{PhaseStep, Track};
 /// The maximum number of messages in one window. More lines would be unreadable.
 const MAX_FLIGHTS: usize = 1_500;
 
+/// The maximum number of records before a window in which its rounds may begin.
+const MAX_LOOKBACK_RECORDS: u64 = 4_096;
+
 /// The contents of a space-time diagram.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Lanes {
@@ -129,17 +132,25 @@ impl Timeline {
         let first = self.position_at(Time(from.0.saturating_sub(1)));
         let last = self.position_at(to);
         let mut fold = WindowFold::new(self.view_at(first).clone(), from);
-        for record in (first..last).filter_map(|position| self.record(position)) {
-            fold.observe(&record);
+        // The rounds include phases that began before the window.
+        let window_length_us = to.0.saturating_sub(from.0);
+        let lookback_position = self
+            .position_at(Time(from.0.saturating_sub(window_length_us)))
+            .max(first.saturating_sub(MAX_LOOKBACK_RECORDS));
+        let mut phase_steps = Vec::new();
+        for position in lookback_position..last {
+            let Some(record) = self.record(position) else { break };
+            if position >= first {
+                fold.observe(&record);
+            }
+            if let Some(step) = PhaseStep::from_record(&record) {
+                phase_steps.push((record.node, record.at, step));
+            }
         }
 
-        // Include phases that began before the window.
-        let window_length_us = to.0.saturating_sub(from.0);
-        let lookback_position = self.position_at(Time(from.0.saturating_sub(window_length_us)));
         let is_byzantine = |node: NodeId| fold.view.nodes.get(&node).is_some_and(|node| node.is_byzantine);
-        let records = (lookback_position..last).filter_map(|position| self.record(position));
-        fold.lanes.rounds =
-            phases::collect_rounds(records.filter(|record| !record.node.is_some_and(is_byzantine)), from);
+        let honest_steps = phase_steps.into_iter().filter(|(node, ..)| !node.is_some_and(is_byzantine));
+        fold.lanes.rounds = phases::collect_rounds(honest_steps.map(|(_, at, step)| (at, step)), from);
         fold.lanes
     }
 }

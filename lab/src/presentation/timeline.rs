@@ -437,6 +437,21 @@ impl Timeline {
         }
     }
 
+    /// Returns the records from `position` on, in pieces. Later changes to the timeline do not affect them, and most stay
+    /// compressed until the iterator reaches them.
+    pub fn export_from(&self, position: u64) -> impl Iterator<Item = EncodedRecords> + use<> {
+        let end = self.dropped + self.len();
+        let archived = self.archive.as_ref().and_then(|archive| archive.blocks_from(self.dropped + position));
+        let (run_positions, blocks) = archived.unwrap_or((end..end, Vec::new()));
+        let encode = |positions: Range<u64>| {
+            let records = positions.filter_map(|position| self.record(position));
+            EncodedRecords::new(&Vec::from_iter(records.map(Arc::unwrap_or_clone)))
+        };
+        let before_blocks = encode(position..run_positions.start - self.dropped);
+        let after_blocks = encode(run_positions.end - self.dropped..self.len());
+        [before_blocks].into_iter().chain(blocks.into_iter().map(|block| block.decompress())).chain([after_blocks])
+    }
+
     /// Returns a reader, which provides references to records.
     #[must_use]
     pub fn reader(&self) -> Reader<'_> {

@@ -8,7 +8,7 @@ use super::{App, Message};
 use crate::js;
 use crate::model::trace::Trace;
 use crate::model::{Action, Notice};
-use crate::source::file::{self, MAX_RECORDS};
+use crate::source::file;
 use crate::words::{learn, notice};
 
 /// The maximum size of a scenario or a lesson that the page reads.
@@ -88,11 +88,11 @@ impl App {
         let on_action = self.on_action.clone();
         let view = self.model.run().cursor.view.clone();
         let scenario = self.model.run().scenario.clone();
-        let records = self.model.run().cursor.records(MAX_RECORDS);
+        let pieces = self.model.run().cursor.export();
         spawn_local(async move {
             let name = file::name_for_run(&view);
-            let action = match file::format_trace(&view, scenario.text(), &records).await {
-                Ok(text) if js::files::download_text(&name, &text) => info_notice(notice::trace_saved(&name)),
+            let action = match file::format_trace(&view, scenario.text(), pieces).await {
+                Ok(file) if js::files::download(&name, &file) => info_notice(notice::trace_saved(&name)),
                 Ok(_) => error_notice(notice::NOT_SAVED.into()),
                 Err(reason) => error_notice(reason),
             };

@@ -5,6 +5,7 @@
 //! between the page and its worker.
 
 use quorumscope_core::record::Record;
+use quorumscope_lab::presentation::timeline::EncodedRecords;
 use quorumscope_lab::trace::{self, Header};
 use wasm_bindgen::prelude::*;
 
@@ -68,15 +69,36 @@ impl TraceReader {
     }
 }
 
-/// Formats postcard-encoded records as a trace file. Pass an empty `scenario` if the run has none.
-///
-/// # Errors
-/// `records` cannot be decoded.
+/// Formats a trace file piece by piece.
 #[wasm_bindgen]
-pub fn write(protocol: &str, name: &str, scenario: &str, records: &[u8]) -> Result<String, String> {
-    let records: Vec<Record> = postcard::from_bytes(records).map_err(|error| error.to_string())?;
-    let scenario = if scenario.is_empty() { None } else { Some(scenario.to_owned()) };
-    Ok(trace::write(Header { scenario, ..Header::recording(protocol, name) }, &records))
+#[derive(Default)]
+pub struct TraceWriter {
+    encoder: trace::Encoder,
+}
+
+#[wasm_bindgen]
+impl TraceWriter {
+    /// A writer without records.
+    #[wasm_bindgen(constructor)]
+    #[must_use]
+    pub fn new() -> Self {
+        Self::default()
+    }
+
+    /// Returns the lines of the next records. `piece` is an [`EncodedRecords`], encoded with postcard.
+    ///
+    /// # Errors
+    /// `piece` cannot be decoded.
+    pub fn write(&mut self, piece: &[u8]) -> Result<String, String> {
+        let records: EncodedRecords = postcard::from_bytes(piece).map_err(|error| error.to_string())?;
+        Ok(records.iter().map(|record| self.encoder.encode_line(&record)).collect())
+    }
+
+    /// Returns the line that precedes all others. Pass an empty `scenario` if the run has none.
+    pub fn header(&mut self, protocol: &str, name: &str, scenario: &str) -> String {
+        let scenario = if scenario.is_empty() { None } else { Some(scenario.to_owned()) };
+        core::mem::take(&mut self.encoder).finish(Header { scenario, ..Header::recording(protocol, name) })
+    }
 }
 
 #[cfg(test)]
@@ -103,8 +125,12 @@ mod tests {
         run.run_until(Time(400_000));
         let scenario = run.scenario().to_toml();
         let records = run.take_records();
-        let bytes = postcard::to_allocvec(&records).expect("records have bytes");
-        let text = write("raft", "A run", &scenario, &bytes).expect("the bytes are records");
+        let mut writer = TraceWriter::new();
+        let mut text = String::new();
+        for piece in records.chunks(100) {
+            text += &writer.write(&postcard::to_allocvec(&EncodedRecords::new(piece)).unwrap()).unwrap();
+        }
+        text.insert_str(0, &writer.header("raft", "A run", &scenario));
         for piece_chars in [7, 1_000, usize::MAX] {
             for text in [text.clone(), text.trim_end().into()] {
                 assert_eq!(read(&text, piece_chars), Ok((scenario.clone(), records.clone())));

@@ -43,11 +43,10 @@ pub async fn read_text(file: &File, max_bytes: f64) -> Result<String, String> {
     text.ok_or_else(|| "the browser cannot read it".into())
 }
 
-/// Offers a text as a download with this name. Returns false if the browser refuses.
-pub fn download_text(name: &str, text: &str) -> bool {
-    let parts = js_sys::Array::of1(&JsValue::from_str(text));
+/// Offers `contents` as a download with this name. Returns false if the browser refuses.
+pub fn download(name: &str, contents: &Blob) -> bool {
     let download = || {
-        let url = Url::create_object_url_with_blob(&Blob::new_with_str_sequence(&parts).ok()?).ok()?;
+        let url = Url::create_object_url_with_blob(contents).ok()?;
         let link: HtmlAnchorElement = window()?.document()?.create_element("a").ok()?.dyn_into().ok()?;
         link.set_href(&url);
         link.set_download(name);

@@ -333,23 +333,27 @@ impl Cursor {
         self.update_view(position, linger);
     }
 
-    /// Returns all known records, or roughly the newest `limit` if there are more. A truncated result starts with a
-    /// header, a gap and a record of a node's full state.
-    #[must_use]
-    pub fn records(&self, limit: u64) -> Vec<Record> {
+    /// Returns the known records in pieces, for a trace file. If older ones have been dropped, the result starts with a
+    /// header, a gap and, if there is one, the first record of a node's full state.
+    pub fn export(&self) -> impl Iterator<Item = EncodedRecords> + use<> {
+        let (prefix, first_kept) = if self.timeline.dropped() > 0 { self.prefix_after_drop() } else { (Vec::new(), 0) };
+        [EncodedRecords::new(&prefix)].into_iter().chain(self.timeline.export_from(first_kept))
+    }
+
+    /// The records that [`Self::export`] returns.
+    #[cfg(test)]
+    pub(super) fn records(&self) -> Vec<Record> {
+        self.export().flat_map(|piece| Vec::from_iter(piece.iter())).collect()
+    }
+
+    /// Returns the header and the gap, and the position of the record that follows them.
+    fn prefix_after_drop(&self) -> (Vec<Record>, u64) {
         /// The header and the gap replace the last two omitted records.
         const PREFIX_LEN: u64 = 2;
         let records_from =
-            |first_kept: u64| (first_kept..self.timeline.len()).filter_map(|position| self.timeline.record(position));
-
-        // If the header has been dropped, there must be room for a new prefix.
-        let min_omitted_count = if self.timeline.dropped() > 0 { PREFIX_LEN } else { 0 };
-        let omitted_count = self.timeline.len().saturating_sub(limit).max(min_omitted_count);
-        let state_offset = records_from(omitted_count).position(|record| matches!(record.body, Body::NodeState(_)));
-        let first_kept = match state_offset {
-            Some(offset) if omitted_count >= PREFIX_LEN => omitted_count + offset as u64,
-            Some(_) | None => return records_from(0).map(Arc::unwrap_or_clone).collect(),
-        };
+            |start: u64| (start..self.timeline.len()).filter_map(|position| self.timeline.record(position));
+        let state_offset = records_from(PREFIX_LEN).position(|record| matches!(record.body, Body::NodeState(_)));
+        let first_kept = PREFIX_LEN + state_offset.unwrap_or(0) as u64;
 
         let View { protocol, name, nodes, voters, clients, names, .. } = &*self.view;
         let disks = nodes.iter().map(|(id, node)| (*id, node.disk));
@@ -363,7 +367,7 @@ impl Cursor {
             names: names.clone(),
             slow_disks: disks.filter(|(_, speed)| *speed != DiskSpeed::Normal).collect(),
         };
-        let bodies = [Body::Began(header), Body::Gap { missing: Some(first_kept) }];
+        let bodies = [Body::Began(header), Body::Gap { missing: Some(self.timeline.dropped() + first_kept) }];
         let prefix = records_from(first_kept - PREFIX_LEN).zip(bodies).map(|(record, body)| Record {
             cause: None,
             node: None,
@@ -371,7 +375,7 @@ impl Cursor {
             evaluations: Vec::new(),
             ..Arc::unwrap_or_clone(record)
         });
-        prefix.chain(records_from(first_kept).map(Arc::unwrap_or_clone)).collect()
+        (prefix.collect(), first_kept)
     }
 
     /// The cursor's time and position.

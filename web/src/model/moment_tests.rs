@@ -218,8 +218,7 @@ fn byzantine_fault_has_distinct_timeline_mark() {
 fn truncated_export_keeps_newest_records_after_gap() {
     let mut page = open_built_in_at("leader-lost", Micros(500_000.0));
     let cursor = &mut page.model.player_mut().run_mut().cursor;
-    let all_records = cursor.records(u64::MAX);
-    assert_eq!(cursor.records(10), all_records, "without a full state, no record can be dropped");
+    let all_records = cursor.records();
 
     // With a full state near the end, the export can start there.
     let state = NodeState {
@@ -236,7 +235,8 @@ fn truncated_export_keeps_newest_records_after_gap() {
     let full_state = Record { node: Some(NodeId(1)), body: Body::NodeState(Box::new(state)), ..last.clone() };
     cursor.push(vec![full_state.clone(), last.clone()], last.at);
 
-    let exported = cursor.records(10);
+    cursor.drop_oldest(10, Micros::ZERO);
+    let exported = cursor.records();
     assert!(matches!(&exported[0].body, Body::Began(header) if header.nodes.len() == 5), "{exported:?}");
     assert_eq!(exported[1].body, Body::Gap { missing: Some(all_records.len() as u64) });
     assert_eq!(exported[2..], [full_state, last]);

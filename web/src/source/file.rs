@@ -8,24 +8,27 @@ use core::cell::Cell;
 use std::rc::Rc;
 
 use quorumscope_core::record::Record;
+use quorumscope_lab::presentation::timeline::EncodedRecords;
 use quorumscope_lab::view::View;
 use wasm_bindgen::prelude::*;
-use web_sys::File;
+use web_sys::{Blob, File};
 
 use crate::words::notice;
 
-/// The maximum size of a trace that the page opens. A timeline holds about that many records.
-const MAX_BYTES: f64 = 1e9;
-
-/// The maximum number of records in a saved file, which the page builds in memory. Each takes about 240 bytes.
-pub const MAX_RECORDS: u64 = 200_000;
+/// The maximum size of a trace that the page opens. It exceeds that of a full timeline, at 500 bytes for each record.
+const MAX_BYTES: f64 = 4e9;
 
 #[wasm_bindgen(raw_module = "./traces.js")]
 extern "C" {
     #[wasm_bindgen(catch)]
     async fn read(file: &File, on_records: &Closure<dyn FnMut(Vec<u8>)>) -> Result<JsValue, JsValue>;
     #[wasm_bindgen(catch)]
-    async fn write(protocol: &str, name: &str, scenario: &str, records: &[u8]) -> Result<JsValue, JsValue>;
+    async fn write(
+        protocol: &str,
+        name: &str,
+        scenario: &str,
+        next_piece: &Closure<dyn FnMut() -> Option<Vec<u8>>>,
+    ) -> Result<JsValue, JsValue>;
 }
 
 /// Reads and checks a file piece by piece, and passes its records to `on_records`. Returns the run's scenario as TOML,
@@ -55,14 +58,19 @@ pub async fn read_trace(file: &File, mut on_records: impl FnMut(Vec<Record>) + '
     }
 }
 
-/// Formats the records as a trace file.
+/// Formats the records as a trace file, piece by piece.
 ///
 /// # Errors
 /// The module cannot be fetched.
-pub async fn format_trace(view: &View, scenario: &str, records: &[Record]) -> Result<String, String> {
-    let bytes = postcard::to_allocvec(records).map_err(|error| error.to_string())?;
-    let text = write(&view.protocol, &view.name, scenario, &bytes).await.map_err(|error| load_error_notice(&error))?;
-    text.as_string().ok_or_else(|| notice::TRACE_MODULE_FAILED.into())
+pub async fn format_trace(
+    view: &View,
+    scenario: &str,
+    mut pieces: impl Iterator<Item = EncodedRecords> + 'static,
+) -> Result<Blob, String> {
+    let next_piece = Closure::new(move || postcard::to_allocvec(&pieces.next()?).ok());
+    let file =
+        write(&view.protocol, &view.name, scenario, &next_piece).await.map_err(|error| load_error_notice(&error))?;
+    Ok(file.unchecked_into())
 }
 
 /// The notice for a module that did not load. `traces.js` throws the server's status if it got one.

@@ -97,7 +97,7 @@ pub mod notice {
     use quorumscope_core::types::Time;
 
     /// Why a trace cannot be opened.
-    pub const TRACE_TOO_LARGE: &str = "it is larger than 1 GB";
+    pub const TRACE_TOO_LARGE: &str = "it is larger than 4 GB";
     /// The link was copied.
     pub const COPIED: &str = "Link copied. It opens this run at this moment.";
     /// The link could not be copied.

@@ -61,9 +61,33 @@ export const read = (file, onRecords) =>
       reader.free();
     }
   });
-/** @type {(protocol: string, name: string, scenario: string, records: Uint8Array) => Promise<string>} */
-export const write = (protocol, name, scenario, records) => {
-  // `records` is a view of the page's memory. It becomes invalid if that memory grows while the module loads.
-  const copy = records.slice();
-  return withModule((traces) => traces.write(protocol, name, scenario, copy));
-};
+
+/** The page draws after writing for this long. */
+const WRITE_SLICE_MS = 30;
+
+/**
+ * Returns a trace file with the records that `nextPiece` returns. The browser holds the parts outside the page's memory.
+ *
+ * @param {string} protocol
+ * @param {string} name
+ * @param {string} scenario
+ * @param {() => Uint8Array | undefined} nextPiece
+ */
+export const write = (protocol, name, scenario, nextPiece) =>
+  withModule(async (traces) => {
+    const writer = new traces.TraceWriter();
+    try {
+      const parts = [];
+      let sliceStart = performance.now();
+      for (let piece = nextPiece(); piece; piece = nextPiece()) {
+        parts.push(new Blob([writer.write(piece)]));
+        if (performance.now() - sliceStart > WRITE_SLICE_MS) {
+          await new Promise((resolve) => setTimeout(resolve));
+          sliceStart = performance.now();
+        }
+      }
+      return new Blob([writer.header(protocol, name, scenario), ...parts]);
+    } finally {
+      writer.free();
+    }
+  });

@@ -3,8 +3,6 @@
 //! A phase begins when the first honest node reports it, and ends when the first one reports the next. Each protocol
 //! names its phases in a `Track`, and its `describe` function maps events to phases.
 
-use std::sync::Arc;
-
 use quorumscope_core::record::{Body, Record};
 use quorumscope_core::types::{Term, Time};
 
@@ -72,7 +70,7 @@ pub(crate) struct PhaseStep {
 }
 
 impl PhaseStep {
-    fn from_record(record: &Record) -> Option<Self> {
+    pub(super) fn from_record(record: &Record) -> Option<Self> {
         match record.body {
             Body::Decided { index, .. } => {
                 Some(Self { track: &Track::ENTRY, term: Term(0), number: index.0, phase: Track::ENTRY.phases.len() })
@@ -87,14 +85,13 @@ impl PhaseStep {
     }
 }
 
-/// Builds the rounds of these records, omitting those that ended before `from`.
-pub(super) fn collect_rounds(records: impl Iterator<Item = Arc<Record>>, from: Time) -> Vec<Round> {
+/// Builds the rounds of these steps, omitting those that ended before `from`.
+pub(super) fn collect_rounds(steps: impl Iterator<Item = (Time, PhaseStep)>, from: Time) -> Vec<Round> {
     /// A step advances only this many of the newest rounds. Older ones are complete or stuck.
     const MAX_OPEN_ROUNDS: usize = 64;
     let mut tracked_rounds: Vec<(PhaseStep, Round)> = Vec::new();
-    for record in records {
-        let Some(step) = PhaseStep::from_record(&record) else { continue };
-        let phase = step.track.phases.get(step.phase).map(|name| Phase { name, from: record.at, to: None });
+    for (at, step) in steps {
+        let phase = step.track.phases.get(step.phase).map(|name| Phase { name, from: at, to: None });
 
         // The first phase opens a round.
         if step.phase == 0 {
@@ -112,7 +109,7 @@ pub(super) fn collect_rounds(records: impl Iterator<Item = Arc<Record>>, from: T
                 && step.applies_to(item)
                 && let Some(current_phase) = round.phases.last_mut()
             {
-                current_phase.to = Some(record.at);
+                current_phase.to = Some(at);
                 item.phase = step.phase;
                 round.phases.extend(phase.clone());
             }

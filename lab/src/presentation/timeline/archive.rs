@@ -13,7 +13,7 @@ use std::sync::Arc;
 use quorumscope_core::record::{Body, Record};
 use quorumscope_core::types::{LogIndex, NodeId, RecordId, Time};
 
-use super::encoded::{decode, encode_onto};
+use super::encoded::{EncodedRecords, encode_onto};
 
 /// The maximum number of records in a block. Decoding one takes a small part of an animation frame.
 const BLOCK_RECORDS: usize = 512;
@@ -114,6 +114,9 @@ pub(super) trait Archive: Debug {
     /// The last of `positions` whose record has `key`.
     fn find_last(&self, key: Key, positions: Range<u64>) -> Option<u64>;
 
+    /// The blocks that begin at or after `position`, and the positions that they cover. `None` if there is none.
+    fn blocks_from(&self, position: u64) -> Option<(Range<u64>, Vec<CompressedRecords>)>;
+
     /// Removes the blocks that reach beyond `position`. Returns their records before it.
     fn truncate(&mut self, position: u64) -> Vec<Arc<Record>>;
 
@@ -149,7 +152,7 @@ struct Block {
     /// The time of the last record.
     end_time: Time,
     key_ranges: Box<[KeyRange]>,
-    compressed: Box<[u8]>,
+    compressed: CompressedRecords,
 }
 
 #[derive(Debug, Default)]
@@ -168,16 +171,25 @@ struct DecodedBlock {
     last_used_round: u64,
 }
 
+/// The contents of a block. Clones share them.
+#[derive(Clone, Debug)]
+pub(super) struct CompressedRecords(Arc<[u8]>);
+
+impl CompressedRecords {
+    /// This cannot fail, because `append` has written the bytes. If it did, the records would merely be missing.
+    pub(super) fn decompress(&self) -> EncodedRecords {
+        EncodedRecords(lz4_flex::block::decompress_size_prepended(&self.0).unwrap_or_default().into())
+    }
+}
+
 impl Block {
     fn may_contain(&self, key: Key) -> bool {
         let (series, number) = key.split();
         self.key_ranges.iter().any(|range| range.series == series && (range.min..=range.max).contains(&number))
     }
 
-    /// Decoding cannot fail, because `append` has written the bytes. If it did, the records would merely be missing.
     fn decode(&self) -> Vec<Arc<Record>> {
-        let bytes = lz4_flex::block::decompress_size_prepended(&self.compressed).unwrap_or_default();
-        decode(&bytes).map(|(record, _)| Arc::new(record)).collect()
+        self.compressed.decompress().iter().map(Arc::new).collect()
     }
 }
 
@@ -236,7 +248,7 @@ impl Archive for CompressedBlocks {
             positions: position + 1 - open.record_count as u64..position + 1,
             end_time: record.at,
             key_ranges: open.key_ranges.as_slice().into(),
-            compressed: lz4_flex::block::compress_prepend_size(&open.bytes).as_slice().into(),
+            compressed: CompressedRecords(lz4_flex::block::compress_prepend_size(&open.bytes).as_slice().into()),
         });
         self.discard_open_block();
         true
@@ -277,6 +289,12 @@ impl Archive for CompressedBlocks {
         let block_count = self.blocks.partition_point(|block| block.positions.start < positions.end);
         let mut candidates = self.blocks.range(..block_count).rev().filter(|block| block.may_contain(key));
         candidates.find_map(|block| self.with_decoded(block, |decoded| decoded.find_last(key, &positions)))
+    }
+
+    fn blocks_from(&self, position: u64) -> Option<(Range<u64>, Vec<CompressedRecords>)> {
+        let first = self.blocks.partition_point(|block| block.positions.start < position);
+        let positions = self.blocks.get(first)?.positions.start..self.blocks.back()?.positions.end;
+        Some((positions, self.blocks.range(first..).map(|block| block.compressed.clone()).collect()))
     }
 
     fn truncate(&mut self, position: u64) -> Vec<Arc<Record>> {

@@ -15,6 +15,11 @@ impl EncodedRecords {
     pub fn new(records: &[Record]) -> Self {
         Self(records.iter().fold(Vec::new(), encode_onto).into())
     }
+
+    /// Decodes the records one by one.
+    pub fn iter(&self) -> impl Iterator<Item = Record> {
+        decode(&self.0).map(|(record, _)| record)
+    }
 }
 
 /// Returns `bytes` followed by the encoding of `record`.

@@ -605,7 +605,7 @@ fn full_heap_evicts_old_records() {
         assert_eq!(cursor.position, cursor.timeline.position_at(to_record_time(cursor.time)));
     }
 
-    let retained = live.model.run().cursor.records(u64::MAX);
+    let retained = live.model.run().cursor.records();
     assert!((4_000..5_500).contains(&retained.len()), "{}", retained.len());
     assert!(matches!(retained[0].body, Body::Began(_)));
 }

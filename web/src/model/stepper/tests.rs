@@ -128,7 +128,7 @@ fn breakpoint_without_hit_is_bounded() {
 #[test]
 fn breakpoint_waits_for_live_records() {
     let page = open_at_rejection();
-    let mut earlier_records = page.model.run().cursor.records(u64::MAX);
+    let mut earlier_records = page.model.run().cursor.records();
     let later_records = earlier_records.split_off(current_step(&page).position as usize);
 
     let mut live = Model::new(Capabilities::LIVE, Pace::Smooth);
