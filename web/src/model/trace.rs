@@ -5,7 +5,7 @@ use core::fmt;
 
 use quorumscope_core::record::Record;
 
-use super::cursor::Cursor;
+use super::cursor::{Cursor, to_record_time};
 use crate::shared::Shared;
 
 /// A recorded run. Its records are compressed as they arrive, so the file never has to fit in memory.
@@ -15,7 +15,7 @@ pub struct Trace {
     pub file: String,
     /// The run's scenario as TOML. Empty if the file has none.
     pub scenario: String,
-    /// Clones of the trace share the records, until the model takes them.
+    /// Clones of the trace share the records.
     cursor: Shared<RefCell<Cursor>>,
 }
 
@@ -32,8 +32,17 @@ impl Trace {
         self.cursor.borrow_mut().push(records, end);
     }
 
+    /// Takes the records, or copies them if a clone still needs them.
     pub(super) fn take_cursor(&self) -> Cursor {
-        self.cursor.take()
+        if self.cursor.is_unique() {
+            return self.cursor.take();
+        }
+        let original = self.cursor.borrow();
+        let mut copy = Cursor::default();
+        for piece in original.export() {
+            copy.push_encoded(&piece, to_record_time(original.known_until));
+        }
+        copy
     }
 }
 
