@@ -132,7 +132,10 @@ test("the trace module's download is retried, and the latest request wins", asyn
 test("a trace of many pieces and blocks opens and can be searched", async ({ lab, page }, testInfo) => {
   const [scenario, trace] = ["long.toml", "long.qs-trace"].map((name) => testInfo.outputPath(name));
   const client = '[[client]]\noperations = 1000\nthink = "20ms"';
-  writeFileSync(scenario, `name = "long"\nprotocol = "raft"\nnodes = ["Zürich", "Genève", "Bern"]\nuntil = "8s"\n${client}\n[[step]]\nat = "5s"\ncrash = "Bern"`);
+  writeFileSync(
+    scenario,
+    `name = "long"\nprotocol = "raft"\nnodes = ["Zürich", "Genève", "Bern"]\nuntil = "8s"\n${client}\n[[step]]\nat = "5s"\ncrash = "Bern"`,
+  );
   execFileSync(BINARY, ["run", scenario, "--trace", trace], { stdio: "ignore" });
   const text = readFileSync(trace, "utf8");
   expect(text.length).toBeGreaterThan(1 << 20);

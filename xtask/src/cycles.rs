@@ -28,7 +28,9 @@ pub fn find_violations(root: &Path) -> io::Result<Vec<String>> {
     let machine = imports_in("core/machine/src")?;
     let core = imports_in("core/src")?;
     let mut lab = imports_in("lab/src")?;
-    let node = imports_in("node/src")?;
+    let mut node = imports_in("node/src")?;
+    // The crate root is above all layers.
+    node.retain(|(from, _), _| from != "lib");
     lab.retain(|(from, _), _| LAB_LAYERS.contains(&from.as_str()));
     Ok([
         cyclic_imports(&base),

@@ -196,7 +196,10 @@ async function measureLargeTrace() {
       const opened = performance.now();
       await page.keyboard.press("/");
       await page.getByTestId("event-filter").fill("n3 crashed");
-      await page.getByTestId("event-count").getByText(/^1 found$/).waitFor();
+      await page
+        .getByTestId("event-count")
+        .getByText(/^1 found$/)
+        .waitFor();
       console.table({
         records: await page.getByTestId("position").textContent(),
         "opening, s": Math.round(opened - start) / 1000,
