@@ -385,9 +385,14 @@ impl NodeView {
         }
     }
 
-    fn begin_write(&mut self, write: Write<AnyHard>) {
+    fn begin_write(&mut self, mut write: Write<AnyHard>) {
         if self.writing.len() >= MAX_ITEMS {
             return;
+        }
+        // A live view may hold only the tail of a log. A compaction before that tail must not clear it.
+        let has_only_tail = self.base.index > self.snapshot.as_ref().map_or(LogIndex::ZERO, |snapshot| snapshot.index);
+        if has_only_tail && write.compact.is_some_and(|compact| compact.index < self.base.index) {
+            write.compact = None;
         }
         if apply_to_log(&mut self.base, &mut self.log, &write).is_err() {
             return;

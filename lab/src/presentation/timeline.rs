@@ -47,7 +47,7 @@ const MIN_COMPRESSED_KEYFRAME_SPACING: usize = 4_096;
 
 /// Keyframes are at least `clone_cost(view) / CLONE_COST_PER_RECORD` records apart, which amortizes the cost of cloning
 /// a view.
-const CLONE_COST_PER_RECORD: usize = 4;
+const CLONE_COST_PER_RECORD: usize = 8;
 
 /// The cost of cloning a message in flight, relative to a shared log entry.
 const MESSAGE_COST: usize = 4;

@@ -3,7 +3,8 @@
 //! Each delivery redraws the page. If that takes longer than the interval between batches, the page falls further and
 //! further behind, until the relay closes the connection. So a late page reads on without drawing.
 
-use quorumscope_core::record::Record;
+use quorumscope_core::record::{Body, Record};
+use quorumscope_core::snapshot::LogBase;
 use quorumscope_core::types::Time;
 
 /// A batch that arrives later than this is held back, in milliseconds.
@@ -20,6 +21,9 @@ const MAX_RECORDS: usize = 16_384;
 
 /// The most bytes that are held back, as sent on the wire.
 const MAX_BYTES: usize = 8 << 20;
+
+/// The number of committed entries that are kept of a log which a node restates.
+const MAX_RESTATED_ENTRIES: usize = 5_000;
 
 /// When to deliver the backlog.
 #[derive(Debug, PartialEq, Eq)]
@@ -43,13 +47,16 @@ pub(super) struct Backlog {
 
 impl Backlog {
     /// Adds a batch that the relay sent at `sent_at` on the stream's clock, and that arrives at `now_ms` on the page's.
-    pub(super) fn push(&mut self, records: Vec<Record>, wire_bytes: usize, sent_at: Time, now_ms: f64) -> Delivery {
+    pub(super) fn push(&mut self, mut records: Vec<Record>, wire_bytes: usize, sent_at: Time, now_ms: f64) -> Delivery {
         let offset_ms = now_ms - sent_at.0 as f64 / 1_000.0;
         let min_offset_ms = self.min_offset_ms.map_or(offset_ms, |min_offset_ms| min_offset_ms.min(offset_ms));
         self.min_offset_ms = Some(min_offset_ms);
         let lag_ms = offset_ms - min_offset_ms;
 
         let is_first = self.records.is_empty();
+        for record in &mut records {
+            trim_restated_log(record);
+        }
         self.records.extend(records);
         self.wire_bytes += wire_bytes;
 
@@ -71,6 +78,17 @@ impl Backlog {
     pub(super) fn take(&mut self) -> Vec<Record> {
         self.wire_bytes = 0;
         core::mem::take(&mut self.records)
+    }
+}
+
+/// Under load, each node restates megabytes of its log every second, which would soon displace the history.
+fn trim_restated_log(record: &mut Record) {
+    let Body::NodeState(state) = &mut record.body else { return };
+    let committed_count = state.log.partition_point(|entry| entry.index <= state.status.commit);
+    let trimmed_count = committed_count.saturating_sub(MAX_RESTATED_ENTRIES);
+    if let Some(last_trimmed) = trimmed_count.checked_sub(1).and_then(|last| state.log.get(last)) {
+        state.base = LogBase { index: last_trimmed.index, term: last_trimmed.term };
+        state.log = state.log.split_off(trimmed_count);
     }
 }
 
@@ -103,5 +121,51 @@ mod tests {
         let deliveries = [61, 62, 63].map(|seconds| push(&mut backlog, seconds, 3_000.0));
         assert_eq!(deliveries, [Delivery::After(2_000), Delivery::Scheduled, Delivery::Now]);
         assert_eq!(backlog.take().len(), 3);
+    }
+
+    #[test]
+    fn trimmed_log_survives_an_earlier_compaction() {
+        use quorumscope_core::entry::Entry;
+        use quorumscope_core::record::{AnyHard, NodeState, NodeStatus};
+        use quorumscope_core::storage::Write;
+        use quorumscope_core::types::{Incarnation, LogIndex, Term};
+        use quorumscope_lab::scenario::{Run, Scenario};
+        use quorumscope_lab::view::View;
+
+        let mut run = Run::new(&Scenario::from_toml("protocol = 'raft'\nnodes = 1\nuntil = '1s'").unwrap()).unwrap();
+        run.run_to_end();
+        let mut view = View::default();
+        let mut template = None;
+        for record in run.take_records() {
+            view.fold(&record);
+            if matches!(&record.body, Body::WriteBegan(write) if !write.append.is_empty()) {
+                template = Some(record);
+            }
+        }
+        let template = template.expect("the leader has appended an entry");
+        let Body::WriteBegan(write) = &template.body else { unreachable!() };
+        let first_entry = write.append.shared().next().unwrap();
+        let entry = |index| std::sync::Arc::new(Entry { index: LogIndex(index), ..Entry::clone(&first_entry) });
+
+        let state = NodeState {
+            incarnation: Incarnation(1),
+            up: true,
+            status: NodeStatus { commit: LogIndex(7_000), ..NodeStatus::default() },
+            hard: AnyHard::Raft(Default::default()),
+            log: (1..=9_000).map(entry).collect(),
+            base: LogBase::NONE,
+            snapshot: None,
+            new_disk: false,
+        };
+        let compact = Some(LogBase { index: LogIndex(100), term: Term(1) });
+        let write = Write { truncate: None, append: entry(9_001).into(), compact, ..write.clone() };
+        let bodies = [Body::NodeState(Box::new(state)), Body::WriteBegan(write)];
+        let mut backlog = Backlog::default();
+        backlog.push(bodies.map(|body| Record { body, ..template.clone() }).into(), 0, Time(0), 0.0);
+        for record in backlog.take() {
+            view.fold(&record);
+        }
+        let node = view.nodes.values().next().unwrap();
+        assert_eq!((node.base.index, node.last_index()), (LogIndex(2_000), LogIndex(9_001)));
     }
 }

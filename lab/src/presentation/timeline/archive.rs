@@ -16,16 +16,16 @@ use quorumscope_core::types::{LogIndex, NodeId, RecordId, Time};
 use super::encoded::{EncodedRecords, encode_onto};
 
 /// The maximum number of records in a block. Decoding one takes a small part of an animation frame.
-const BLOCK_RECORDS: usize = 512;
+const BLOCK_RECORDS: usize = 256;
 
 /// A block ends early once its records take this many bytes before compression.
-const BLOCK_BYTES: usize = 128 << 10;
+const BLOCK_BYTES: usize = 64 << 10;
 
 /// The maximum number of decoded blocks.
-const MAX_DECODED_BLOCKS: usize = 64;
+const MAX_DECODED_BLOCKS: usize = 128;
 
 /// A decoded block survives this many calls of [`Archive::release_unused`] without being read.
-const MAX_IDLE_ROUNDS: u64 = 4;
+const MAX_IDLE_ROUNDS: u64 = 2;
 
 /// A property by which a record can be found.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
