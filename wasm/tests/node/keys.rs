@@ -15,7 +15,7 @@ const KEY_SEED: u64 = 7;
 
 const DOMAIN: Domain = Domain { cluster: 1, configuration: 1, instance: 1, family: Family::Hybrid };
 
-fn signature_check(keys: Keys, node: u32) -> SignatureCheck {
+fn signature_check(keys: &Keys, node: u32) -> SignatureCheck {
     SignatureCheck::new(&*keys.signer(Identity::Node(NodeId(node))), Statement::new(&DOMAIN, 1).number(5))
 }
 
@@ -32,7 +32,7 @@ fn golden_signatures() -> impl Iterator<Item = (Scheme, &'static str)> {
 fn signatures_match_native_build() {
     assert_eq!(golden_signatures().count(), 2);
     for (scheme, signature) in golden_signatures() {
-        let actual_signature = signature_check(Keys::new(KEY_SEED, scheme), 1).signature;
+        let actual_signature = signature_check(&Keys::new(KEY_SEED, scheme), 1).signature;
         assert_eq!(serde_json::to_string(&actual_signature).expect("text"), format!("\"{signature}\""));
     }
 }
@@ -43,7 +43,7 @@ fn batch_verification_identifies_forged_signature() {
     for (scheme, _) in golden_signatures() {
         let keys = Keys::new(KEY_SEED, scheme);
         let verifier = keys.verifier((1..=40).map(NodeId), []);
-        let mut checks: Vec<_> = (1..=40).map(|node| signature_check(keys, node)).collect();
+        let mut checks: Vec<_> = (1..=40).map(|node| signature_check(&keys, node)).collect();
         assert_eq!(verifier.verify(&checks[..1]), Ok(()));
         assert_eq!(verifier.verify(&checks), Ok(()));
 
