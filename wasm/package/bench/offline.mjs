@@ -20,14 +20,14 @@ function generateFigure(seed) {
   const faults = [
     () => `crash = "${pick(nodes)}"`,
     () => `pause = "${pick(nodes)}"`,
-    () => `snapshot = "${pick(nodes)}"`,
     () => `partition = [["${pick(nodes)}"], ["rest"]]`,
     () => 'cut = { between = "n1", and = "n3" }',
     () => `disk = { node = "${pick(nodes)}", latency = "${random(20, 900)}ms" }`,
     () => `skew = { node = "${pick(nodes)}", by = "50ms" }`,
     () => "heal = true",
   ];
-  if (!["raft", "paxos"].includes(protocol)) faults.push(() => 'byzantine = { node = "n1", as = ["twins"] }');
+  if (["raft", "paxos"].includes(protocol)) faults.push(() => `snapshot = "${pick(nodes)}"`);
+  else faults.push(() => 'byzantine = { node = "n1", as = ["twins"] }');
   const steps = [450, 550, 650].map((at) => `{ at = "${at + random(0, 99)}ms", ${pick(faults)()} }`);
   const lines = [
     "#: outcome elections outage wait values",
