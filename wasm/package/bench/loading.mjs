@@ -67,11 +67,16 @@ async function watch() {
     return performance.now();
   };
   let shift = 0;
-  new PerformanceObserver((list) => {
-    for (const { value } of list.getEntries()) shift += value;
-  }).observe({ type: "layout-shift", buffered: true });
+  const addShifts = (entries) => {
+    for (const { value } of entries) shift += value;
+  };
+  const observer = new PerformanceObserver((list) => addShifts(list.getEntries()));
+  observer.observe({ type: "layout-shift", buffered: true });
   const node = '#nodes button, .app [data-testid="node-n2"]';
   const running = await painted(node);
+  // The response to a real click would not count as a layout shift.
+  addShifts(observer.takeRecords());
+  observer.disconnect();
   root()
     .querySelector(node)
     .dispatchEvent(new MouseEvent("click", { bubbles: true }));
