@@ -168,16 +168,26 @@ impl Connection {
     }
 
     async fn send(&mut self, frame: &Frame) {
-        self.0.send(Message::Binary(frame.encode())).await.unwrap();
+        self.try_send(frame).await.expect("the connection is open");
+    }
+
+    /// Returns `None` if the connection has closed.
+    async fn try_send(&mut self, frame: &Frame) -> Option<()> {
+        self.0.send(Message::Binary(frame.encode())).await.ok()
     }
 
     async fn find<T>(&mut self, select: impl Fn(Frame) -> Option<T>) -> T {
+        self.try_find(select).await.expect("the connection is open")
+    }
+
+    /// Returns `None` if the connection has closed.
+    async fn try_find<T>(&mut self, select: impl Fn(Frame) -> Option<T>) -> Option<T> {
         let search = async {
             loop {
-                if let Message::Binary(bytes) = self.0.next().await.unwrap().unwrap()
+                if let Message::Binary(bytes) = self.0.next().await?.ok()?
                     && let Some(found) = select(Frame::decode(&bytes).unwrap())
                 {
-                    return found;
+                    return Some(found);
                 }
             }
         };
@@ -435,7 +445,7 @@ async fn page_cuts_links_only_if_all_nodes_allow_it() {
 }
 
 /// Starts two nodes, and plays the relay of the first.
-async fn play_relay(allow_faults: bool) -> (TestCluster<Notes<true>>, Connection) {
+async fn play_relay(allow_faults: bool) -> (TestCluster<Notes<true>>, Connection, TcpListener) {
     let socket = TcpSocket::new_v4().unwrap();
     socket.set_recv_buffer_size(64 << 10).unwrap();
     socket.bind("127.0.0.1:0".parse().unwrap()).unwrap();
@@ -445,13 +455,17 @@ async fn play_relay(allow_faults: bool) -> (TestCluster<Notes<true>>, Connection
     let mut cluster = TestCluster::start(ProtocolKind::Raft, 2, Notes::default).await.unwrap();
     cluster.config_mut(0).relay = Some(relay);
     cluster.restart(0).await.unwrap();
+    let node = accept_node(&listener).await;
+    (cluster, node, listener)
+}
 
+async fn accept_node(listener: &TcpListener) -> Connection {
     let stream = MaybeTlsStream::Plain(listener.accept().await.unwrap().0);
     let mut node = Connection(accept_async(stream).await.unwrap());
     node.send(&Frame::Welcome(wire::Role::Node(NodeId(1)))).await;
     let description = node.find(|frame| matches!(frame, Frame::Cluster(_)).then_some(frame)).await;
     node.send(&description).await;
-    (cluster, node)
+    node
 }
 
 fn cut_first_node() -> Frame {
@@ -461,7 +475,7 @@ fn cut_first_node() -> Frame {
 /// The node enforces its setting itself, against a relay that ignores it.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn read_only_node_ignores_cuts() {
-    let (cluster, mut node) = play_relay(false).await;
+    let (cluster, mut node, _listener) = play_relay(false).await;
     node.send(&cut_first_node()).await;
     node.send(&Frame::Resync { round: 1 }).await;
     node.find(|frame| if let Frame::Records(batch) = frame { batch.round } else { None }).await;
@@ -471,25 +485,39 @@ async fn read_only_node_ignores_cuts() {
 /// The relay reads nothing, and asks for the node's state until the queue overflows. Commands would take longer.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn stalled_relay_gets_a_gap_and_blocks_no_command() {
-    let (cluster, mut node) = play_relay(true).await;
+    let (cluster, mut node, listener) = play_relay(true).await;
     for result in join_all((0..10).map(|_| cluster.node(0).propose(SECRET.into()))).await {
         result.unwrap();
     }
-    for round in 0..6_000 {
-        node.send(&Frame::Resync { round }).await;
-    }
-    // The cut shows that the node has handled all earlier frames.
-    node.send(&cut_first_node()).await;
-    wait_for_status(cluster.node(0), |status| !status.peers[0].is_connected).await;
-    node.send(&Frame::Links { cut: Vec::new() }).await;
-    let index = cluster.node(0).propose(SECRET.into()).await.unwrap().index;
+    let select_bodies = |frame| match frame {
+        Frame::Records(batch) => Some(Vec::from_iter(batch.records.into_iter().map(|record| record.body))),
+        _ => None,
+    };
+    let after_stall = async {
+        for round in 0..6_000 {
+            node.try_send(&Frame::Resync { round }).await?;
+        }
+        // The cut shows that the node has handled all earlier frames.
+        node.try_send(&cut_first_node()).await?;
+        wait_for_status(cluster.node(0), |status| !status.peers[0].is_connected).await;
+        node.try_send(&Frame::Links { cut: Vec::new() }).await?;
+        let index = cluster.node(0).propose(SECRET.into()).await.unwrap().index;
 
-    let mut bodies = Vec::new();
-    while !bodies.iter().any(|body| matches!(body, Body::AppliedThrough { through, .. } if *through >= index)) {
-        let records =
-            node.find(|frame| if let Frame::Records(batch) = frame { Some(batch.records) } else { None }).await;
-        bodies = records.into_iter().map(|record| record.body).collect();
-    }
+        let mut bodies = Vec::new();
+        while !bodies.iter().any(|body| matches!(body, Body::AppliedThrough { through, .. } if *through >= index)) {
+            bodies = node.try_find(select_bodies).await?;
+        }
+        Some(bodies)
+    };
+
+    // On a slow machine the stall outlasts the node's write timeout. The gap then comes on a new connection.
+    let bodies = tokio::select! {
+        Some(bodies) = after_stall => bodies,
+        mut reconnected = accept_node(&listener) => {
+            cluster.node(0).propose(SECRET.into()).await.unwrap();
+            reconnected.find(select_bodies).await
+        }
+    };
     assert!(matches!(bodies[..], [Body::Gap { .. }, Body::NodeState(_), ..]), "{bodies:?}");
 }
 
