@@ -4,6 +4,9 @@
 //! order. Obsolete events stay in the queue. Their stamp identifies them when they reach its head. See `world` for the
 //! event loop.
 
+use core::cmp::Ordering;
+use std::collections::BinaryHeap;
+
 use quorumscope_core::types::{Incarnation, RequestNumber, Time};
 
 /// A scheduled event. Nodes and clients are identified by their index in `World`.
@@ -67,11 +70,23 @@ pub(crate) struct ScheduledEvent {
     pub(crate) event: Event,
 }
 
-/// The pending events, sorted with the next one last. The queue is short and most new events are due soon, so an
-/// insertion shifts few elements. This is faster than a heap.
+/// The event that is due first is the greatest, because a `BinaryHeap` yields its greatest element.
+impl Ord for ScheduledEvent {
+    fn cmp(&self, other: &Self) -> Ordering {
+        (other.at, other.stamp).cmp(&(self.at, self.stamp))
+    }
+}
+
+impl PartialOrd for ScheduledEvent {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
+/// The pending events. PBFT has n² messages in flight, so there can be tens of thousands.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Queue {
-    events: Vec<ScheduledEvent>,
+    events: BinaryHeap<ScheduledEvent>,
     last_stamp: u64,
 }
 
@@ -79,22 +94,13 @@ impl Queue {
     /// Schedules an event and returns its stamp.
     pub(crate) fn push(&mut self, at: Time, event: Event) -> u64 {
         self.last_stamp += 1;
-        let due = ScheduledEvent { at, stamp: self.last_stamp, event };
-        let mut index = self.events.len();
-        self.events.push(due);
-        // The new stamp is the highest, so the event fires after all others with the same time.
-        let events = self.events.as_mut_slice();
-        while index > 0 && events[index - 1].at <= at {
-            events[index] = events[index - 1];
-            index -= 1;
-        }
-        events[index] = due;
+        self.events.push(ScheduledEvent { at, stamp: self.last_stamp, event });
         self.last_stamp
     }
 
     /// Returns the next event without removing it.
     pub(crate) fn peek(&self) -> Option<ScheduledEvent> {
-        self.events.last().copied()
+        self.events.peek().copied()
     }
 
     /// Removes and returns the next event.
@@ -108,12 +114,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn simultaneous_events_pop_in_insertion_order() {
+    fn events_pop_by_time_and_then_in_insertion_order() {
+        let time_of = |client: u32| Time(u64::from(client * 37 % 11));
         let mut queue = Queue::default();
-        queue.push(Time(5), Event::Think { client: 0 });
-        queue.push(Time(3), Event::Think { client: 1 });
-        queue.push(Time(3), Event::Think { client: 2 });
-        let order: Vec<_> = std::iter::from_fn(|| queue.pop()).map(|due| due.event).collect();
-        assert_eq!(order, [1, 2, 0].map(|client| Event::Think { client }));
+        for client in 0..1_000 {
+            queue.push(time_of(client), Event::Think { client });
+        }
+        let mut clients = Vec::from_iter(0..1_000);
+        clients.sort_by_key(|client| time_of(*client));
+        for client in clients {
+            assert_eq!(queue.pop().map(|due| due.event), Some(Event::Think { client }));
+        }
+        assert_eq!(queue.peek(), None);
     }
 }
