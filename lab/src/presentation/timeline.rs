@@ -45,6 +45,12 @@ const MIN_KEYFRAME_SPACING: usize = 256;
 /// The same for a compressed timeline, whose keyframes would otherwise take more memory than its records.
 const MIN_COMPRESSED_KEYFRAME_SPACING: usize = 4_096;
 
+/// The same for the older keyframes, after [`Timeline::thin_out_keyframes`].
+const MIN_THINNED_KEYFRAME_SPACING: usize = 16_384;
+
+/// The number of recent keyframes that [`Timeline::thin_out_keyframes`] keeps.
+const RECENT_KEYFRAMES: usize = 32;
+
 /// Keyframes are at least `clone_cost(view) / CLONE_COST_PER_RECORD` records apart, which amortizes the cost of cloning
 /// a view.
 const CLONE_COST_PER_RECORD: usize = 8;
@@ -133,6 +139,10 @@ struct Duplicate {
     run_position: u64,
 }
 
+/// Receives a new record's position in the whole run, which includes the dropped records, the record, and the view
+/// before it.
+pub type Observer<'a> = dyn FnMut(u64, &Record, &View) + 'a;
+
 /// The records of a run, with keyframes for seeking.
 #[derive(Debug, Default)]
 pub struct Timeline {
@@ -220,9 +230,8 @@ impl Timeline {
         self.push_observed(records, &mut |_, _, _| {});
     }
 
-    /// Like [`Self::push`], and shows each record to `observe` with the view before it. The first argument is the
-    /// record's position in the whole run, which includes the dropped records.
-    pub fn push_observed(&mut self, records: Vec<Record>, observe: &mut dyn FnMut(u64, &Record, &View)) {
+    /// Like [`Self::push`], and calls `observe` for each record.
+    pub fn push_observed(&mut self, records: Vec<Record>, observe: &mut Observer<'_>) {
         for record in records {
             observe(self.dropped + self.len(), &record, &self.end_view);
             self.add_record(record, None);
@@ -231,7 +240,7 @@ impl Timeline {
     }
 
     /// Like [`Self::push_observed`], but decodes one record at a time.
-    pub fn push_encoded(&mut self, records: &EncodedRecords, observe: &mut dyn FnMut(u64, &Record, &View)) {
+    pub fn push_encoded(&mut self, records: &EncodedRecords, observe: &mut Observer<'_>) {
         for (record, encoding) in encoded::decode(&records.0) {
             observe(self.dropped + self.len(), &record, &self.end_view);
             self.add_record(record, Some(encoding));
@@ -394,9 +403,7 @@ impl Timeline {
 
     /// Computes the view at `position` from the nearest earlier keyframe or cached view.
     fn fold_to(&mut self, position: usize) -> View {
-        let keyframe_count = self.keyframes.partition_point(|(keyframe_at, _)| *keyframe_at <= position);
-        let keyframe = keyframe_count.checked_sub(1).and_then(|index| self.keyframes.get(index));
-        let mut start = keyframe.map_or(0, |(keyframe_at, _)| *keyframe_at);
+        let mut start = self.keyframe_position(position);
         let mut nearest_cached = None;
         for (index, (cached_at, _)) in self.cached_views.iter().enumerate() {
             if (start..=position).contains(cached_at) {
@@ -407,12 +414,43 @@ impl Timeline {
 
         let (_, mut view) = match nearest_cached {
             Some(index) => self.cached_views.remove(index),
-            None => keyframe.cloned().unwrap_or_default(),
+            None => self.keyframe(position).cloned().unwrap_or_default(),
         };
-        for record in (start as u64..position as u64).filter_map(|earlier| self.record(earlier)) {
-            view.fold(&record);
+        let archived_count = self.archived_count as usize;
+        if let Some(archive) = &self.archive {
+            let run_positions = self.dropped + start as u64..self.dropped + position.min(archived_count) as u64;
+            archive.scan(run_positions, &mut |record| view.fold(record));
+        }
+        for record in self.recent.range(start.saturating_sub(archived_count)..position.saturating_sub(archived_count)) {
+            view.fold(record);
         }
         view
+    }
+
+    /// The last keyframe at or before `position`.
+    fn keyframe(&self, position: usize) -> Option<&(usize, View)> {
+        let count = self.keyframes.partition_point(|(keyframe_at, _)| *keyframe_at <= position);
+        self.keyframes.get(count.checked_sub(1)?)
+    }
+
+    /// The position of the last keyframe at or before `position`. Dropping that many records needs no folding.
+    #[must_use]
+    pub fn keyframe_position(&self, position: usize) -> usize {
+        self.keyframe(position).map_or(0, |(keyframe_at, _)| *keyframe_at)
+    }
+
+    /// Discards most of the older keyframes, so that a seek to their records takes about four times as long. Those of a
+    /// busy PBFT cluster hold every batch and certificate, and take twice the memory of the records.
+    pub fn thin_out_keyframes(&mut self) {
+        let Some(&(first_recent, _)) = self.keyframes.iter().nth_back(RECENT_KEYFRAMES - 1) else { return };
+        let mut next_due = 0;
+        self.keyframes.retain(|&(position, _)| {
+            if position < next_due && position < first_recent {
+                return false;
+            }
+            next_due = position + MIN_THINNED_KEYFRAME_SPACING;
+            true
+        });
     }
 
     /// The position after the last record at or before `time`.
@@ -476,22 +514,30 @@ impl Timeline {
     /// The position of the record that decides the entry at `index`.
     #[must_use]
     pub fn decision(&self, index: LogIndex) -> Option<u64> {
-        self.find_last(Key::Decision(index), self.len())
+        self.find_last(Key::Decision(index), 0..self.len())
     }
 
     /// The position of the last record before `end` that `node` has emitted.
     #[must_use]
     pub fn last_record_of(&self, node: NodeId, end: u64) -> Option<u64> {
-        self.find_last(Key::Emitter(node), end)
+        self.find_last(Key::Emitter(node), 0..end)
     }
 
-    /// The last position before `end` whose record has `key`.
-    fn find_last(&self, key: Key, end: u64) -> Option<u64> {
-        let recent_count = end.min(self.len()).saturating_sub(self.archived_count) as usize;
-        if let Some(offset) = self.recent.range(..recent_count).rposition(|record| key.matches(record)) {
-            return Some(self.archived_count + offset as u64);
+    /// The last of `positions` at which a node rejects a candidate or a proposal.
+    #[must_use]
+    pub fn last_rejection(&self, positions: Range<u64>) -> Option<u64> {
+        self.find_last(Key::Rejection, positions)
+    }
+
+    /// The last of `positions` whose record has `key`.
+    fn find_last(&self, key: Key, positions: Range<u64>) -> Option<u64> {
+        let end = positions.end.min(self.len());
+        let mut recent_positions = positions.start.max(self.archived_count)..end;
+        let has_key = |position: &u64| key.matches(&self.recent[(position - self.archived_count) as usize]);
+        if let Some(position) = recent_positions.rfind(has_key) {
+            return Some(position);
         }
-        let run_position = self.archive.as_ref()?.find_last(key, self.dropped..self.dropped + end.min(self.len()))?;
+        let run_position = self.archive.as_ref()?.find_last(key, self.dropped + positions.start..self.dropped + end)?;
         Some(run_position - self.dropped)
     }
 
@@ -533,7 +579,7 @@ impl Timeline {
     #[must_use]
     pub fn departure(&self, message: RecordId, copy: u32) -> Option<u64> {
         if copy == 0 {
-            return Some(self.find_last(Key::Departure(message), self.len())? + 1);
+            return Some(self.find_last(Key::Departure(message), 0..self.len())? + 1);
         }
         let duplicate =
             self.duplicates.iter().rfind(|duplicate| (duplicate.message, duplicate.copy) == (message, copy))?;

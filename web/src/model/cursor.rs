@@ -13,10 +13,10 @@ use quorumscope_lab::presentation::explanation::committed::{CommitSupport, commi
 use quorumscope_lab::presentation::lanes::Lanes;
 use quorumscope_lab::presentation::narration::{Caption, Conditions, Episode, Narrator};
 use quorumscope_lab::presentation::state::MAX_REPLAYED_INDEX;
-use quorumscope_lab::presentation::timeline::{EncodedRecords, Mark, MarkKind, TermBand, Timeline};
+use quorumscope_lab::presentation::timeline::{EncodedRecords, Mark, MarkKind, Observer, TermBand, Timeline};
 use quorumscope_lab::presentation::view_model::RingStyle;
 use quorumscope_lab::protocols::ProtocolName;
-use quorumscope_lab::view::View;
+use quorumscope_lab::view::{MessageView, View};
 
 use super::gaps::Gaps;
 use super::insight::{self, Insight, WrittenEntries};
@@ -193,25 +193,20 @@ impl Cursor {
 
     /// Appends records without moving the cursor.
     pub fn push(&mut self, records: Vec<Record>, known_until: Time) {
-        self.timeline.push_observed(records, &mut |position, record, view| {
-            self.narrator.observe(position, record, view);
-            self.gaps.observe(record);
-            remember_entries(&mut self.written_entries, record);
-        });
-        self.on_pushed(known_until);
+        self.push_with(known_until, |timeline, observe| timeline.push_observed(records, observe));
     }
 
     /// Like [`Self::push`], for records in the wire format.
     pub fn push_encoded(&mut self, records: &EncodedRecords, known_until: Time) {
-        self.timeline.push_encoded(records, &mut |position, record, view| {
+        self.push_with(known_until, |timeline, observe| timeline.push_encoded(records, observe));
+    }
+
+    fn push_with(&mut self, known_until: Time, push: impl FnOnce(&mut Timeline, &mut Observer<'_>)) {
+        push(&mut self.timeline, &mut |position, record, view| {
             self.narrator.observe(position, record, view);
             self.gaps.observe(record);
             remember_entries(&mut self.written_entries, record);
         });
-        self.on_pushed(known_until);
-    }
-
-    fn on_pushed(&mut self, known_until: Time) {
         self.narrator.forget_before(self.timeline.dropped());
         self.known_until = self.known_until.max(Micros::from(known_until));
         self.refresh_marks();
@@ -472,16 +467,18 @@ impl Cursor {
 
     /// Takes the arrival times of messages in flight from later records. Real nodes cannot announce them.
     fn fill_arrivals(&self, view: &mut View) {
-        if view.messages.values().all(|message| message.arrives.is_some() || message.held) {
-            return;
-        }
-        for record in
-            (self.position..self.position + MAX_LOOKAHEAD_RECORDS).map_while(|position| self.timeline.record(position))
+        let is_unknown = |message: &MessageView| message.arrives.is_none() && !message.held;
+        let mut unknown_count = view.messages.values().filter(|message| is_unknown(message)).count();
+        let mut positions = self.position..self.position + MAX_LOOKAHEAD_RECORDS;
+        while unknown_count > 0
+            && let Some(record) = positions.next().and_then(|position| self.timeline.record(position))
         {
             if let Body::Delivered { message } = record.body
                 && let Some(message) = view.messages.get_mut(&(message, 0))
+                && is_unknown(message)
             {
-                message.arrives.get_or_insert(record.at);
+                message.arrives = Some(record.at);
+                unknown_count -= 1;
             }
         }
     }

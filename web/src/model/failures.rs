@@ -3,7 +3,7 @@
 //! A rejection takes its reason from the event of the node that rejected. At the end of a challenge's turn, an election
 //! or a request that nobody has rejected can also have failed, for lack of a quorum.
 
-use std::sync::Arc;
+use core::ops::Range;
 
 use quorumscope_core::event::{Event, VoteRejection};
 use quorumscope_core::protocol::Outcome;
@@ -34,8 +34,12 @@ pub(super) fn recent_rejections(timeline: &Timeline, position: u64, view: &View)
 /// The rejections among the nodes after `start`.
 pub(super) fn rejections_after(start: Time, timeline: &Timeline, position: u64, view: &View) -> Vec<Failure> {
     let mut failures = Vec::new();
-    for record in records_after(start, timeline, position) {
+    let mut positions = positions_after(start, timeline, position);
+    while let Some(rejection_position) = timeline.last_rejection(positions.clone())
+        && let Some(record) = timeline.record(rejection_position)
+    {
         add_failure(&mut failures, record.node, rejection_in(&record, view));
+        positions.end = rejection_position;
     }
     failures
 }
@@ -54,7 +58,7 @@ pub(super) fn turn_failures(
         return failures;
     }
 
-    for record in records_after(start, timeline, position) {
+    for record in positions_after(start, timeline, position).rev().filter_map(|earlier| timeline.record(earlier)) {
         let failure = rejected_request(&record).or_else(|| stalled_election(&record, view, is_weakened));
         add_failure(&mut failures, record.node, failure);
     }
@@ -66,10 +70,9 @@ pub(super) fn turn_failures(
     failures
 }
 
-/// The records after `start` and before `position`, newest first.
-fn records_after(start: Time, timeline: &Timeline, position: u64) -> impl Iterator<Item = Arc<Record>> {
-    let first = timeline.position_at(start).max(position.saturating_sub(MAX_SEARCHED_RECORDS));
-    (first..position).rev().filter_map(|record_position| timeline.record(record_position))
+/// The positions of the records after `start` and before `position`.
+fn positions_after(start: Time, timeline: &Timeline, position: u64) -> Range<u64> {
+    timeline.position_at(start).max(position.saturating_sub(MAX_SEARCHED_RECORDS))..position
 }
 
 /// Adds the failure of `node`, unless it already has one. Nodes with the same reason share a failure.
@@ -91,7 +94,7 @@ fn new_failure(predicate: &str, reason: &str) -> Failure {
     Failure { predicate: predicate.into(), reason: reason.into(), ..Failure::default() }
 }
 
-/// The rejection of a candidate or a proposal that `record` reports.
+/// Describes a record that [`Timeline::last_rejection`] has found.
 fn rejection_in(record: &Record, view: &View) -> Option<Failure> {
     let Body::Event(event) = &record.body else { return None };
     match event {

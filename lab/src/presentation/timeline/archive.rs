@@ -10,6 +10,9 @@ use core::ops::Range;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+use quorumscope_core::event::Event;
+use quorumscope_core::protocols::hybrid::rounds;
+use quorumscope_core::protocols::{hotstuff, paxos, pbft, raft};
 use quorumscope_core::record::{Body, Record};
 use quorumscope_core::types::{LogIndex, NodeId, RecordId, Time};
 
@@ -38,6 +41,8 @@ pub(super) enum Key {
     Decision(LogIndex),
     /// This node has emitted the record.
     Emitter(NodeId),
+    /// The record reports that a node has rejected a candidate or a proposal.
+    Rejection,
 }
 
 impl Key {
@@ -49,6 +54,7 @@ impl Key {
         match *body {
             Body::Departed { message, duplicate: false, .. } => Some(Self::Departure(message)),
             Body::Decided { index, .. } => Some(Self::Decision(index)),
+            Body::Event(ref event) if is_rejection(event) => Some(Self::Rejection),
             _ => None,
         }
     }
@@ -61,7 +67,7 @@ impl Key {
     pub(super) fn matches(self, record: &Record) -> bool {
         match self {
             Self::Id(id) => record.id == id,
-            Self::Departure(_) | Self::Decision(_) => Self::of_body(&record.body) == Some(self),
+            Self::Departure(_) | Self::Decision(_) | Self::Rejection => Self::of_body(&record.body) == Some(self),
             Self::Emitter(_) => Self::of_emitter(record) == Some(self),
         }
     }
@@ -73,7 +79,21 @@ impl Key {
             Self::Departure(id) => (Series::Departures(id.origin), id.sequence),
             Self::Decision(index) => (Series::Decisions, index.0),
             Self::Emitter(node) => (Series::Emitter(node), 0),
+            Self::Rejection => (Series::Rejections, 0),
         }
+    }
+}
+
+fn is_rejection(event: &Event) -> bool {
+    match event {
+        Event::Raft(event) => matches!(event, raft::Event::VoteDecided { rejection: Some(_), .. }),
+        Event::Paxos(event) => matches!(event, paxos::Event::Rejected(..)),
+        Event::Pbft(event) | Event::Opening(event) => {
+            matches!(event, pbft::Event::NewViewRejected { .. } | pbft::Event::PrePrepareRejected { .. })
+        }
+        Event::HotStuff(event) => matches!(event, hotstuff::Event::VoteRejected { .. }),
+        Event::Rounds(event) => matches!(event, rounds::Event::LinkRejected { .. }),
+        Event::Hybrid(_) | Event::Evidence(_) | Event::Epoch(_) => false,
     }
 }
 
@@ -83,6 +103,7 @@ enum Series {
     Departures(NodeId),
     Decisions,
     Emitter(NodeId),
+    Rejections,
 }
 
 /// The lowest and the highest number of one series in a block.
@@ -104,6 +125,9 @@ pub(super) trait Archive: Debug {
     fn discard_open_block(&mut self);
 
     fn record(&self, position: u64) -> Option<Arc<Record>>;
+
+    /// Calls `visit` with the records at `positions`, in order. Blocks that it reads in full do not enter the cache.
+    fn scan(&self, positions: Range<u64>, visit: &mut dyn FnMut(&Record));
 
     /// The position of the first record after `time`, if there is one.
     fn first_after(&self, time: Time) -> Option<u64>;
@@ -264,6 +288,22 @@ impl Archive for CompressedBlocks {
         self.with_decoded(block, |decoded| decoded.records.get(offset).cloned())
     }
 
+    fn scan(&self, positions: Range<u64>, visit: &mut dyn FnMut(&Record)) {
+        let mut position = positions.start;
+        while position < positions.end
+            && let Some(block) = self.block_at(position)
+        {
+            let part = position..positions.end.min(block.positions.end);
+            position = part.end;
+            let is_cached = self.cache.borrow().blocks.iter().any(|cached| cached.positions == block.positions);
+            if part == block.positions && !is_cached {
+                block.compressed.decompress().iter().for_each(|record| visit(&record));
+            } else {
+                part.filter_map(|position| self.record(position)).for_each(|record| visit(&record));
+            }
+        }
+    }
+
     fn first_after(&self, time: Time) -> Option<u64> {
         let block = self.blocks.get(self.blocks.partition_point(|block| block.end_time <= time))?;
         let offset = self.with_decoded(block, |decoded| decoded.records.partition_point(|record| record.at <= time));
@@ -287,7 +327,8 @@ impl Archive for CompressedBlocks {
 
     fn find_last(&self, key: Key, positions: Range<u64>) -> Option<u64> {
         let block_count = self.blocks.partition_point(|block| block.positions.start < positions.end);
-        let mut candidates = self.blocks.range(..block_count).rev().filter(|block| block.may_contain(key));
+        let blocks = self.blocks.range(..block_count).rev().take_while(|block| block.positions.end > positions.start);
+        let mut candidates = blocks.filter(|block| block.may_contain(key));
         candidates.find_map(|block| self.with_decoded(block, |decoded| decoded.find_last(key, &positions)))
     }
 
@@ -340,24 +381,14 @@ fn add_key(ranges: &mut Vec<KeyRange>, key: Key) {
 
 #[cfg(test)]
 mod tests {
-    use quorumscope_core::types::MonoTime;
-
     use super::*;
+    use crate::presentation::timeline::tests::record;
 
     /// An archive of `count` records, each with a text of `text_bytes`.
     fn archive_of(count: u64, text_bytes: usize) -> CompressedBlocks {
-        let record = |sequence| Record {
-            id: RecordId { origin: NodeId(0), sequence },
-            cause: None,
-            at: Time(sequence),
-            node: None,
-            mono: MonoTime(0),
-            body: Body::Halted { fault: "x".repeat(text_bytes) },
-            evaluations: Vec::new(),
-        };
         let mut archive = CompressedBlocks::default();
         for position in 0..count {
-            archive.append(position, &record(position), None);
+            archive.append(position, &record(position, Body::Halted { fault: "x".repeat(text_bytes) }), None);
         }
         archive
     }
@@ -378,6 +409,16 @@ mod tests {
         }
         let ends: Vec<_> = archive.cache.borrow().blocks.iter().map(|cached| cached.positions.end).collect();
         assert_eq!(ends, [count, BLOCK_RECORDS as u64]);
+    }
+
+    #[test]
+    fn scan_caches_only_blocks_that_it_reads_in_part() {
+        let count = 10 * BLOCK_RECORDS as u64;
+        let archive = archive_of(count, 0);
+        let mut visited = Vec::new();
+        archive.scan(1..count - 1, &mut |record| visited.push(record.id.sequence));
+        assert_eq!(visited, Vec::from_iter(1..count - 1));
+        assert_eq!(archive.cache.borrow().blocks.len(), 2);
     }
 
     #[test]

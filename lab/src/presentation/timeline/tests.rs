@@ -6,7 +6,7 @@ use quorumscope_core::protocols::raft::Switches;
 use quorumscope_core::record::{Body, Command, Names, Record};
 use quorumscope_core::types::{ClientId, LogIndex, MonoTime, NodeId, RecordId, Term, Time, TimeDelta};
 
-use super::{EncodedRecords, MAX_MARKS, MarkKind, Timeline};
+use super::{EncodedRecords, Key, MAX_MARKS, MarkKind, Timeline};
 use crate::presentation::search::Query;
 use crate::presentation::step::{Step, find};
 use crate::protocols::ProtocolName;
@@ -307,6 +307,10 @@ fn assert_matches_list(timeline: &mut Timeline, all_records: &[Record], case: &s
         let last_of_n2 = records[..sample].iter().rposition(is_from_n2).map(|last| last as u64);
         assert_eq!(timeline.last_record_of(NodeId(2), position), last_of_n2, "{case}");
 
+        let window = position.saturating_sub(3_000)..position;
+        let last_rejection = window.clone().rfind(|earlier| Key::Rejection.matches(&records[*earlier as usize]));
+        assert_eq!(timeline.last_rejection(window), last_rejection, "{case}");
+
         let step_position = (position..timeline.len()).find_map(|next| find::step_containing(&plain, next));
         if let Some(step_position) = step_position {
             assert_eq!(debugger_rows(timeline, step_position), debugger_rows(&mut plain, step_position), "{case}");
@@ -377,9 +381,9 @@ fn compressed_timeline_matches_plain_list() {
     }
 }
 
-#[test]
-fn late_fault_is_marked_after_many_commits() {
-    let record = |sequence, body| Record {
+/// A record without a node or a cause, whose time is its sequence number.
+pub(super) fn record(sequence: u64, body: Body) -> Record {
+    Record {
         id: RecordId { origin: NodeId(0), sequence },
         cause: None,
         at: Time(sequence),
@@ -387,7 +391,31 @@ fn late_fault_is_marked_after_many_commits() {
         mono: MonoTime(0),
         body,
         evaluations: Vec::new(),
-    };
+    }
+}
+
+#[test]
+fn thinning_keeps_recent_keyframes_and_all_views() {
+    let keyframe_positions = |timeline: &Timeline| Vec::from_iter(timeline.keyframes.iter().map(|(at, _)| at / 4_096));
+    let mut timeline = Timeline::compressed();
+    for batch in 0..41 {
+        let gaps = (batch * 4_096..(batch + 1) * 4_096).map(|sequence| record(sequence, Body::Gap { missing: None }));
+        timeline.push(gaps.collect());
+        timeline.thin_out_keyframes();
+    }
+    assert_eq!(keyframe_positions(&timeline), Vec::from_iter([0, 4, 8].into_iter().chain(9..41)));
+
+    // Each record counts one gap.
+    for position in [30_000, 16_383, 16_384, 1, 100_000] {
+        assert_eq!(timeline.view_at(position).gaps, position);
+    }
+    timeline.drop_oldest(timeline.keyframe_position(30_000));
+    timeline.thin_out_keyframes();
+    assert_eq!(keyframe_positions(&timeline)[..3], [0, 4, 5]);
+}
+
+#[test]
+fn late_fault_is_marked_after_many_commits() {
     let commit_count = 5 * MAX_MARKS as u64;
     let commit = |sequence| record(sequence, Body::Decided { index: LogIndex(sequence), term: Term(1) });
     let mut timeline = Timeline::compressed();

@@ -183,10 +183,12 @@ impl Laboratory {
             }
         }
 
-        let evicted_count = live.history.records_to_drop(timeline.len(), heap_bytes);
-        if evicted_count > 0 {
-            cursor.drop_oldest(evicted_count, linger);
+        let excess_count = live.history.records_to_drop(timeline.len(), heap_bytes);
+        if excess_count > 0 {
+            let keyframe_position = timeline.keyframe_position(excess_count);
+            cursor.drop_oldest(if keyframe_position > 0 { keyframe_position } else { excess_count }, linger);
         }
+        cursor.timeline.thin_out_keyframes();
     }
 
     /// Moves the cursor along the stream by one frame.
