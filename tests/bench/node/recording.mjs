@@ -32,7 +32,8 @@ const LINKS = {
 };
 const BUILT_IN_DIRECTORIES = ["scenarios", "web/figure/scenarios"];
 const SEEKS = 100;
-const FRAMES = 200;
+/** At the default speed, this covers more than one decision. */
+const FRAMES = 700;
 const TIMEOUT_MS = 120_000;
 
 function measureRun(binary, scenario, { isTraced = false } = {}) {

@@ -4,7 +4,7 @@ use quorumscope_core::record::{Body, Record};
 use quorumscope_core::types::{Time, TimeDelta};
 
 /// The maximum growth of the page's heap since the stream began. It includes keyframes, captions and the nodes' logs.
-pub(super) const MAX_BYTES: usize = 72 << 20;
+pub(super) const MAX_BYTES: usize = 64 << 20;
 /// At least this share of the records is dropped at once, because each drop takes time in proportion to all of them.
 const MIN_DROPPED_SHARE: f64 = 1.0 / 8.0;
 /// The history keeps this many records even beyond `MAX_BYTES`, in case the nodes' logs take that much by themselves.
