@@ -189,6 +189,12 @@ impl Timeline {
         self.end_view.protocol_name()
     }
 
+    /// The view before the first retained record.
+    #[must_use]
+    pub fn start_view(&self) -> &View {
+        self.keyframes.first().map_or(&self.end_view, |(_, view)| view)
+    }
+
     /// The view after the last record.
     #[must_use]
     pub fn end_view(&self) -> &View {
@@ -475,17 +481,17 @@ impl Timeline {
         }
     }
 
-    /// Returns the records from `position` on, in pieces. Later changes to the timeline do not affect them, and most stay
-    /// compressed until the iterator reaches them.
-    pub fn export_from(&self, position: u64) -> impl Iterator<Item = EncodedRecords> + use<> {
+    /// Returns the records in pieces. Later changes to the timeline do not affect them, and most stay compressed until
+    /// the iterator reaches them.
+    pub fn export(&self) -> impl Iterator<Item = EncodedRecords> + use<> {
         let end = self.dropped + self.len();
-        let archived = self.archive.as_ref().and_then(|archive| archive.blocks_from(self.dropped + position));
+        let archived = self.archive.as_ref().and_then(|archive| archive.blocks_from(self.dropped));
         let (run_positions, blocks) = archived.unwrap_or((end..end, Vec::new()));
         let encode = |positions: Range<u64>| {
             let records = positions.filter_map(|position| self.record(position));
             EncodedRecords::new(&Vec::from_iter(records.map(Arc::unwrap_or_clone)))
         };
-        let before_blocks = encode(position..run_positions.start - self.dropped);
+        let before_blocks = encode(0..run_positions.start - self.dropped);
         let after_blocks = encode(run_positions.end - self.dropped..self.len());
         [before_blocks].into_iter().chain(blocks.into_iter().map(|block| block.decompress())).chain([after_blocks])
     }

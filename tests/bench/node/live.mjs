@@ -1,8 +1,9 @@
-// node tests/bench/node/live.mjs [--protocol raft] [--rate 1000] [--seconds 60]
+// node tests/bench/node/live.mjs [--protocol raft] [--rate 1000] [--seconds 60] [--value-bytes 6]
 // Measures the live view against separate daemons: how long a leader change and a snapshot transfer stay on the screen,
 // and the view's lag, memory and history under load. Exits with 1 if a target is missed.
 // QUORUMSCOPE_BIN and QUORUMSCOPE_PAGE choose the builds, which should be optimised.
 import { spawn } from "node:child_process";
+import { randomBytes } from "node:crypto";
 import { once } from "node:events";
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { Agent, request } from "node:http";
@@ -25,6 +26,7 @@ const { values: options } = parseArgs({
     protocol: { type: "string", multiple: true, default: ["raft", "pbft"] },
     rate: { type: "string", default: "1000" },
     seconds: { type: "string", default: "60" },
+    "value-bytes": { type: "string", default: "6" },
     port: { type: "string", default: "7900" },
   },
 });
@@ -85,7 +87,8 @@ function writer(dir) {
       const put = request(url, { method: "PUT", headers, agent }, (response) =>
         resolve(response.resume().statusCode < 300),
       );
-      put.on("error", () => resolve(false)).end(`${count}`);
+      const value = randomBytes(Math.ceil(options["value-bytes"] / 2)).toString("hex");
+      put.on("error", () => resolve(false)).end(value);
     });
 }
 

@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use quorumscope_core::entry::EntryKind;
-use quorumscope_core::record::{Body, DiskSpeed, Names, Record, StreamStart};
+use quorumscope_core::record::{Body, Names, Record};
 use quorumscope_core::types::{LogIndex, NodeId, Term, Time};
 use quorumscope_lab::presentation::chart::{Chart, Charts};
 use quorumscope_lab::presentation::explanation::committed::{CommitSupport, commit_support};
@@ -20,6 +20,7 @@ use quorumscope_lab::view::{MessageView, View};
 
 use super::gaps::Gaps;
 use super::insight::{self, Insight, WrittenEntries};
+use super::restatement::restate;
 use super::selection::Selection;
 use crate::scene::motion::{Loss, Micros};
 use crate::shared::Shared;
@@ -329,48 +330,20 @@ impl Cursor {
     }
 
     /// Returns the known records in pieces, for a trace file. If older ones have been dropped, the result starts with a
-    /// header, a gap and, if there is one, the first record of a node's full state.
+    /// header, a gap and the state that they have left.
     pub fn export(&self) -> impl Iterator<Item = EncodedRecords> + use<> {
-        let (prefix, first_kept) = if self.timeline.dropped() > 0 { self.prefix_after_drop() } else { (Vec::new(), 0) };
-        [EncodedRecords::new(&prefix)].into_iter().chain(self.timeline.export_from(first_kept))
+        let timeline = &self.timeline;
+        let mut prefix = Vec::new();
+        if timeline.dropped() > 0 {
+            prefix = restate(timeline.start_view(), timeline.dropped(), timeline.start_time());
+        }
+        [EncodedRecords::new(&prefix)].into_iter().chain(timeline.export())
     }
 
     /// The records that [`Self::export`] returns.
     #[cfg(test)]
     pub(super) fn records(&self) -> Vec<Record> {
         self.export().flat_map(|piece| Vec::from_iter(piece.iter())).collect()
-    }
-
-    /// Returns the header and the gap, and the position of the record that follows them.
-    fn prefix_after_drop(&self) -> (Vec<Record>, u64) {
-        /// The header and the gap replace the last two omitted records.
-        const PREFIX_LEN: u64 = 2;
-        let records_from =
-            |start: u64| (start..self.timeline.len()).filter_map(|position| self.timeline.record(position));
-        let state_offset = records_from(PREFIX_LEN).position(|record| matches!(record.body, Body::NodeState(_)));
-        let first_kept = PREFIX_LEN + state_offset.unwrap_or(0) as u64;
-
-        let View { protocol, name, nodes, voters, clients, names, .. } = &*self.view;
-        let disks = nodes.iter().map(|(id, node)| (*id, node.disk));
-        let header = StreamStart {
-            protocol: protocol.clone(),
-            name: name.clone(),
-            nodes: nodes.keys().copied().collect(),
-            voters: voters.clone(),
-            clients: clients.keys().copied().collect(),
-            seed: None,
-            names: names.clone(),
-            slow_disks: disks.filter(|(_, speed)| *speed != DiskSpeed::Normal).collect(),
-        };
-        let bodies = [Body::Began(header), Body::Gap { missing: Some(self.timeline.dropped() + first_kept) }];
-        let prefix = records_from(first_kept - PREFIX_LEN).zip(bodies).map(|(record, body)| Record {
-            cause: None,
-            node: None,
-            body,
-            evaluations: Vec::new(),
-            ..Arc::unwrap_or_clone(record)
-        });
-        (prefix.collect(), first_kept)
     }
 
     /// The cursor's time and position.

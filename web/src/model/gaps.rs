@@ -3,6 +3,8 @@
 use quorumscope_core::record::{Body, Record};
 use quorumscope_core::types::Time;
 
+use super::restatement;
+
 /// A gap lasts from its record until the next delivered message or expired timer.
 #[derive(Default)]
 pub(super) struct Gaps {
@@ -14,7 +16,8 @@ pub(super) struct Gaps {
 impl Gaps {
     /// Reads the next record.
     pub(super) fn observe(&mut self, record: &Record) {
-        if matches!(record.body, Body::Gap { .. }) {
+        // The gap at the start of a saved trace leaves no value stale.
+        if matches!(record.body, Body::Gap { .. }) && record.id.origin != restatement::ORIGIN {
             self.open_since.get_or_insert(record.at);
         } else if matches!(record.body, Body::Delivered { .. } | Body::DeadlineReached)
             && let Some(start) = self.open_since.take()

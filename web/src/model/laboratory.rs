@@ -103,8 +103,8 @@ impl Laboratory {
             Action::Extension(extension, is_on) => return self.switch_extension(extension, is_on),
             Action::Guide(action) => return self.on_guide_action(action),
             Action::Pair(action) => return self.player.on_pair_action(action),
-            Action::Response(Response::Streamed { records, known_until, heap_bytes }) => {
-                self.on_live_records(records, known_until, heap_bytes, preferences);
+            Action::Response(Response::Streamed { records, known_until, sizes }) => {
+                self.on_live_records(records, known_until, sizes, preferences);
             }
             Action::Response(Response::Executed { at, .. }) if is_live => self.on_live_command_applied(at),
             // These are the steps of an older scenario.

@@ -48,6 +48,7 @@ mod player;
 mod playing;
 mod queries;
 mod responses;
+mod restatement;
 mod run;
 pub mod selection;
 pub mod stepper;

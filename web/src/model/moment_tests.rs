@@ -2,10 +2,8 @@
 
 use std::collections::VecDeque;
 
-use quorumscope_core::protocols::raft::HardState;
-use quorumscope_core::record::{AnyHard, Body, Command, NodeState, NodeStatus, Record};
-use quorumscope_core::snapshot::LogBase;
-use quorumscope_core::types::{Incarnation, NodeId, Term};
+use quorumscope_core::record::Command;
+use quorumscope_core::types::NodeId;
 use quorumscope_lab::presentation::lanes::Flight;
 use quorumscope_lab::presentation::timeline::MarkKind;
 use quorumscope_lab::scenario::Scenario;
@@ -212,34 +210,6 @@ fn byzantine_fault_has_distinct_timeline_mark() {
     page.dispatch(Action::Execute(Command::Pause(NodeId(3))));
     let marks = &page.model.run().cursor.marks.marks;
     assert!(marks.iter().any(|mark| mark.node == Some(NodeId(3)) && mark.kind == MarkKind::Fault), "{marks:?}");
-}
-
-#[test]
-fn truncated_export_keeps_newest_records_after_gap() {
-    let mut page = open_built_in_at("leader-lost", Micros(500_000.0));
-    let cursor = &mut page.model.player_mut().run_mut().cursor;
-    let all_records = cursor.records();
-
-    // With a full state near the end, the export can start there.
-    let state = NodeState {
-        incarnation: Incarnation(1),
-        up: true,
-        status: NodeStatus::default(),
-        hard: AnyHard::Raft(HardState { current_term: Term(1), voted_for: None, ..HardState::default() }),
-        log: Vec::new(),
-        base: LogBase::default(),
-        snapshot: None,
-        new_disk: false,
-    };
-    let last = all_records.last().expect("something has happened").clone();
-    let full_state = Record { node: Some(NodeId(1)), body: Body::NodeState(Box::new(state)), ..last.clone() };
-    cursor.push(vec![full_state.clone(), last.clone()], last.at);
-
-    cursor.drop_oldest(10, Micros::ZERO);
-    let exported = cursor.records();
-    assert!(matches!(&exported[0].body, Body::Began(header) if header.nodes.len() == 5), "{exported:?}");
-    assert_eq!(exported[1].body, Body::Gap { missing: Some(all_records.len() as u64) });
-    assert_eq!(exported[2..], [full_state, last]);
 }
 
 /// PBFT opens in the round view unless the user has chosen other views.

@@ -285,7 +285,11 @@ fn live_model() -> Model {
         evaluations: Vec::new(),
     };
     let records = vec![record(1, 50_000_000), record(2, 52_000_000)];
-    model.update(Action::Response(Response::Streamed { records, known_until: Time(53_000_000), heap_bytes: 0 }));
+    model.update(Action::Response(Response::Streamed {
+        records,
+        known_until: Time(53_000_000),
+        sizes: Default::default(),
+    }));
     model
 }
 

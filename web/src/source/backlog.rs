@@ -25,6 +25,9 @@ const MAX_BYTES: usize = 8 << 20;
 /// The number of committed entries that are kept of a log which a node restates.
 const MAX_RESTATED_ENTRIES: usize = 5_000;
 
+/// Older entries are also discarded once the payloads of the newer ones take this many bytes.
+const MAX_RESTATED_BYTES: usize = 512 << 10;
+
 /// When to deliver the backlog.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Delivery {
@@ -74,10 +77,9 @@ impl Backlog {
         }
     }
 
-    /// Returns the records.
-    pub(super) fn take(&mut self) -> Vec<Record> {
-        self.wire_bytes = 0;
-        core::mem::take(&mut self.records)
+    /// Returns the records, and their size on the wire in bytes.
+    pub(super) fn take(&mut self) -> (Vec<Record>, usize) {
+        (core::mem::take(&mut self.records), core::mem::take(&mut self.wire_bytes))
     }
 }
 
@@ -85,7 +87,15 @@ impl Backlog {
 fn trim_restated_log(record: &mut Record) {
     let Body::NodeState(state) = &mut record.body else { return };
     let committed_count = state.log.partition_point(|entry| entry.index <= state.status.commit);
-    let trimmed_count = committed_count.saturating_sub(MAX_RESTATED_ENTRIES);
+    let mut trimmed_count = committed_count;
+    let mut kept_bytes = 0;
+    for entry in state.log.iter().take(committed_count).rev().take(MAX_RESTATED_ENTRIES) {
+        if kept_bytes >= MAX_RESTATED_BYTES {
+            break;
+        }
+        kept_bytes += entry.payload.len();
+        trimmed_count -= 1;
+    }
     if let Some(last_trimmed) = trimmed_count.checked_sub(1).and_then(|last| state.log.get(last)) {
         state.base = LogBase { index: last_trimmed.index, term: last_trimmed.term };
         state.log = state.log.split_off(trimmed_count);
@@ -120,7 +130,7 @@ mod tests {
         backlog.take();
         let deliveries = [61, 62, 63].map(|seconds| push(&mut backlog, seconds, 3_000.0));
         assert_eq!(deliveries, [Delivery::After(2_000), Delivery::Scheduled, Delivery::Now]);
-        assert_eq!(backlog.take().len(), 3);
+        assert_eq!(backlog.take().0.len(), 3);
     }
 
     #[test]
@@ -157,12 +167,18 @@ mod tests {
             snapshot: None,
             new_disk: false,
         };
+        let with_large_value = |index| Entry { payload: vec![0; 1_024].into(), ..Entry::clone(&entry(index)) }.into();
+        let large_state = NodeState { log: (1..=7_010).map(with_large_value).collect(), ..state.clone() };
+        let mut large_record = Record { body: Body::NodeState(Box::new(large_state)), ..template.clone() };
+        trim_restated_log(&mut large_record);
+        assert!(matches!(large_record.body, Body::NodeState(state) if state.log.len() == 512 + 10));
+
         let compact = Some(LogBase { index: LogIndex(100), term: Term(1) });
         let write = Write { truncate: None, append: entry(9_001).into(), compact, ..write.clone() };
         let bodies = [Body::NodeState(Box::new(state)), Body::WriteBegan(write)];
         let mut backlog = Backlog::default();
         backlog.push(bodies.map(|body| Record { body, ..template.clone() }).into(), 0, Time(0), 0.0);
-        for record in backlog.take() {
+        for record in backlog.take().0 {
             view.fold(&record);
         }
         let node = view.nodes.values().next().unwrap();

@@ -18,7 +18,7 @@ use web_sys::{BinaryType, MessageEvent, WebSocket};
 use yew::Callback;
 
 use super::backlog::{Backlog, Delivery};
-use super::{Capabilities, Request, Response, Source};
+use super::{Capabilities, DeliverySizes, Request, Response, Source};
 use crate::js;
 use crate::link::{self, Credentials, Target};
 use crate::words::{live as words, notice};
@@ -217,9 +217,10 @@ fn on_frame(frame: Frame, wire_bytes: usize, state: &Rc<RefCell<ConnectionState>
 
 fn deliver_backlog(state: &RefCell<ConnectionState>, respond: &Callback<Response>) {
     let known_until = state.borrow().known_until;
-    let records = state.borrow_mut().backlog.take();
+    let (records, wire_bytes) = state.borrow_mut().backlog.take();
     if !records.is_empty() {
-        respond.emit(Response::Streamed { records, known_until, heap_bytes: crate::heap::allocated_bytes() });
+        let sizes = DeliverySizes { wire_bytes, heap_bytes: crate::heap::allocated_bytes() };
+        respond.emit(Response::Streamed { records, known_until, sizes });
     }
 }
 

@@ -130,9 +130,18 @@ pub enum Response {
         records: Vec<Record>,
         /// Every record up to this time is known now.
         known_until: Time,
-        /// The bytes that the page has allocated, including these records.
-        heap_bytes: usize,
+        /// The size of these records, and of the page's heap.
+        sizes: DeliverySizes,
     },
+}
+
+/// The sizes from which Live decides when to drop old records.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct DeliverySizes {
+    /// The bytes of the new records, as sent on the wire.
+    pub wire_bytes: usize,
+    /// The bytes that the page has allocated, including the new records.
+    pub heap_bytes: usize,
 }
 
 impl Response {

@@ -345,10 +345,8 @@ fn assert_matches_list(timeline: &mut Timeline, all_records: &[Record], case: &s
         }
     }
     assert_eq!(timeline.record(timeline.len()), None);
-    for start in [0, 3, records.len() - 1] {
-        let pieces: Vec<_> = timeline.export_from(start as u64).collect();
-        assert!(pieces.iter().flat_map(EncodedRecords::iter).eq(records[start..].iter().cloned()), "{case}");
-    }
+    let pieces: Vec<_> = timeline.export().collect();
+    assert!(pieces.iter().flat_map(EncodedRecords::iter).eq(records.iter().cloned()), "{case}");
 }
 
 /// Each case drops records, returns to the past and continues, at positions that vary in relation to the blocks.

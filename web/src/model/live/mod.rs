@@ -13,7 +13,7 @@ use super::faults::{Fault, Outage};
 use super::narration::HeldSubject;
 use super::{Effect, Laboratory, Notice, Preferences};
 use crate::scene::motion::Micros;
-use crate::source::Request;
+use crate::source::{DeliverySizes, Request};
 use crate::words::{home, live as words, notice};
 
 mod demo_client;
@@ -160,7 +160,7 @@ impl Laboratory {
         &mut self,
         mut records: Vec<Record>,
         known_until: Time,
-        heap_bytes: usize,
+        sizes: DeliverySizes,
         preferences: &Preferences,
     ) {
         let is_paced = self.player.playback.following && !self.is_paced_by_presenter(preferences);
@@ -183,7 +183,7 @@ impl Laboratory {
             }
         }
 
-        let excess_count = live.history.records_to_drop(timeline.len(), heap_bytes);
+        let excess_count = live.history.records_to_drop(timeline.len(), sizes);
         if excess_count > 0 {
             let keyframe_position = timeline.keyframe_position(excess_count);
             cursor.drop_oldest(if keyframe_position > 0 { keyframe_position } else { excess_count }, linger);

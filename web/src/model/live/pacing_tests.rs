@@ -13,7 +13,7 @@ use quorumscope_lab::view::Liveness;
 use super::*;
 use crate::model::{Action, Model};
 use crate::scene::motion::{Pace, progress};
-use crate::source::{Capabilities, Response};
+use crate::source::{Capabilities, DeliverySizes, Response};
 
 const PROTOCOLS: [&str; 5] = ["raft", "paxos", "pbft", "hotstuff", "hybrid"];
 const FRAME_MS: u64 = 50;
@@ -113,7 +113,7 @@ impl LiveFixture {
             !matches!(record.body, Body::Decided { .. })
         });
         if let Some(known_until) = records.last().map(|record| record.at) {
-            self.dispatch(Action::Response(Response::Streamed { records, known_until, heap_bytes: 0 }));
+            self.dispatch(Action::Response(Response::Streamed { records, known_until, sizes: Default::default() }));
         }
     }
 
@@ -490,7 +490,7 @@ fn writes_can_be_switched_while_tabs_come_and_go() {
     let header = Arc::unwrap_or_clone(live.model.run().cursor.timeline.record(0).expect("the header"));
     let roster = Roster { tabs: vec![(tab, String::new())], clients: Vec::new() };
     let records = vec![Record { at: live.now, body: Body::Roster(roster), ..header }];
-    live.dispatch(Action::Response(Response::Streamed { records, known_until: live.now, heap_bytes: 0 }));
+    live.dispatch(Action::Response(Response::Streamed { records, known_until: live.now, sizes: Default::default() }));
     expect_writes(&mut live, false);
 
     // The host reports a closed tab as crashed, and keeps it in the roster.
@@ -570,7 +570,7 @@ fn simultaneous_records_still_show_messages() {
             *arrives = None;
         }
     }
-    live.dispatch(Action::Response(Response::Streamed { records, known_until: live.now, heap_bytes: 0 }));
+    live.dispatch(Action::Response(Response::Streamed { records, known_until: live.now, sizes: Default::default() }));
     live.play_ms(5_000);
     let replay = live.expect_readable(|kind| matches!(kind, PeriodKind::Request(_)));
     assert!(replay.messages.contains(&MessageKind::Prepare), "{replay:?}");
@@ -599,7 +599,8 @@ fn full_heap_evicts_old_records() {
     for _ in 0..100 {
         let records = vec![Record { at: live.now, ..record.clone() }; 100];
         let heap_bytes = live.model.run().cursor.timeline.len() as usize * RECORD_BYTES;
-        live.dispatch(Action::Response(Response::Streamed { records, known_until: live.now, heap_bytes }));
+        let sizes = DeliverySizes { wire_bytes: history::GRACE_WIRE_BYTES, heap_bytes };
+        live.dispatch(Action::Response(Response::Streamed { records, known_until: live.now, sizes }));
         live.play_ms(FRAME_MS);
         let cursor = &live.model.run().cursor;
         assert_eq!(cursor.position, cursor.timeline.position_at(to_record_time(cursor.time)));

@@ -135,7 +135,7 @@ fn breakpoint_waits_for_live_records() {
     live.update(Action::Response(Response::Streamed {
         records: earlier_records,
         known_until: current_step(&page).at,
-        heap_bytes: 0,
+        sizes: Default::default(),
     }));
     live.update(Action::ToEnd);
     live.update(Action::Step(StepAction::RunUntil(PREVIOUS_ENTRY_CHECK)));
@@ -146,7 +146,7 @@ fn breakpoint_waits_for_live_records() {
     live.update(Action::Response(Response::Streamed {
         records: later_records,
         known_until: Time(1_000_000),
-        heap_bytes: 0,
+        sizes: Default::default(),
     }));
     assert_eq!(live.player().selection, page.model.player().selection);
     assert!(!live.player().playback.following);
