@@ -486,7 +486,8 @@ async fn read_only_node_ignores_cuts() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn stalled_relay_gets_a_gap_and_blocks_no_command() {
     let (cluster, mut node, listener) = play_relay(true).await;
-    for result in join_all((0..10).map(|_| cluster.node(0).propose(SECRET.into()))).await {
+    // These make the states large enough to fill the kernel's send buffer too.
+    for result in join_all((0..50).map(|_| cluster.node(0).propose(SECRET.into()))).await {
         result.unwrap();
     }
     let select_bodies = |frame| match frame {
@@ -503,11 +504,19 @@ async fn stalled_relay_gets_a_gap_and_blocks_no_command() {
         node.try_send(&Frame::Links { cut: Vec::new() }).await?;
         let index = cluster.node(0).propose(SECRET.into()).await.unwrap().index;
 
-        let mut bodies = Vec::new();
-        while !bodies.iter().any(|body| matches!(body, Body::AppliedThrough { through, .. } if *through >= index)) {
-            bodies = node.try_find(select_bodies).await?;
+        // The queue may overflow more than once, and may drain before the last command is applied.
+        let mut after_gap = Vec::new();
+        loop {
+            let bodies = node.try_find(select_bodies).await?;
+            let is_complete =
+                bodies.iter().any(|body| matches!(body, Body::AppliedThrough { through, .. } if *through >= index));
+            if let Some(gap) = bodies.iter().position(|body| matches!(body, Body::Gap { .. })) {
+                after_gap = bodies[gap..].to_vec();
+            }
+            if is_complete {
+                return Some(after_gap);
+            }
         }
-        Some(bodies)
     };
 
     // On a slow machine the stall outlasts the node's write timeout. The gap then comes on a new connection.
