@@ -33,7 +33,7 @@ jobs:
             cargo sweep-cli explore --protocol "$protocol" --seeds "$first..$((first + 1000))" --keep-going
           done
       - if: ${{ !cancelled() }}
-        run: tests/bench/planted.py
+        run: tests/planted.py
 
   trace-validation:
     runs-on: ubuntu-24.04

@@ -27,8 +27,8 @@ const files = `${reference.repository}/blob/main/`;
 /** Maps an application's source file to its URL, so that a link to the source opens the application. */
 const APPLICATIONS = {
   "web/index.html": "",
-  "analyzer/page/static/analysis.html": "analysis.html",
-  "federation/map/static/map.html": "map.html",
+  "extras/analyzer/page/static/analysis.html": "analysis.html",
+  "extras/federation/map/static/map.html": "map.html",
 };
 
 /** Converts a link between repository files into a relative link within the site. "/" is the site's root. */

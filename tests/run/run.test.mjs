@@ -1,7 +1,7 @@
 // Tests `./run` in Chromium (`./test run` calls this). The tests share one target directory, and run in order.
 //
 // Everything is real but the compiler: cargo.sh lets a test decide when a build ends, and whether it fails. The
-// optimised modules stand in for the unoptimised ones. tests/bench/node/first-run.mjs makes a real cold run.
+// optimised modules stand in for the unoptimised ones. extras/bench/node/first-run.mjs makes a real cold run.
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import {

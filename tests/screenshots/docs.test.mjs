@@ -90,7 +90,7 @@ screenshot("logs", light(PROJECTOR), async (lab, page) => {
 screenshot("test-command", light(DESKTOP), async (lab, page) => {
   await lab.visit("analysis.html");
   await page.getByTestId("example").waitFor();
-  await drop(page, [join(ROOT, "tests/samples/journal-lost-entry.jsonl")]);
+  await drop(page, [join(ROOT, "extras/analyzer/samples/journal-lost-entry.jsonl")]);
   await expect(page.getByTestId("lanes").locator(".sent.violates")).toHaveCount(2);
 });
 

@@ -1,7 +1,7 @@
 //! A harness for black-box tests of native nodes.
 //!
 //! It starts real `quorumscope` processes and talks to them by command line and REST. The tests in `tests/all/native`,
-//! the example `chaos` and the benchmarks in `tests/bench` use it. A failed expectation panics. All
+//! the example `chaos` and the benchmarks in `extras/bench` use it. A failed expectation panics. All
 //! cross-crate tests are in `tests/all`: one binary, so that it links once.
 
 #[cfg(feature = "lab")]

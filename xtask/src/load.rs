@@ -1,4 +1,4 @@
-//! Compares the page's load time with that of an older commit. `tests/bench/node/load.mjs` drives the browser.
+//! Compares the page's load time with that of an older commit. `extras/bench/node/load.mjs` drives the browser.
 
 use crate::{events, page, paths};
 use anyhow::Result;
@@ -15,7 +15,7 @@ pub fn compare_with_commit(commit: &str, rounds: u32) -> Result<()> {
     paths::run(&mut paths::cargo(&build_server))?;
 
     let mut command = Command::new("node");
-    command.arg(paths::root().join("tests/bench/node/load.mjs")).arg(rounds.to_string());
+    command.arg(paths::root().join("extras/bench/node/load.mjs")).arg(rounds.to_string());
     for (target, dist) in [(old_tree.join("target"), old_tree.join("dist")), (paths::target(), paths::dist())] {
         command.arg(target.join("debug/quorumscope")).arg(dist);
     }

@@ -16,7 +16,7 @@ mod handlers;
 mod install;
 mod licences;
 mod load;
-#[path = "../../tests/bench/src/median.rs"]
+#[path = "../../extras/bench/src/median.rs"]
 mod median;
 mod native;
 mod package;
@@ -96,7 +96,7 @@ enum Task {
     },
     /// Measure a recorded run in `run` and in Chromium, compared with an older build; `-- --help` lists the options
     BenchRecording {
-        /// Arguments for tests/bench/node/recording.mjs
+        /// Arguments for extras/bench/node/recording.mjs
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<OsString>,
     },
@@ -126,13 +126,13 @@ enum Task {
     },
     /// Measure how fast `analyze` reads 1 GB of logs, compared with jq; `-- --help` lists the options
     BenchLogs {
-        /// Arguments for tests/bench/logs/speed.mjs
+        /// Arguments for extras/analyzer/bench/speed.mjs
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<OsString>,
     },
     /// Inject faults into real etcd and check the causes that `analyze` reports; `-- --help` lists the options
     EtcdCauses {
-        /// Arguments for tests/bench/logs/causes.mjs
+        /// Arguments for extras/analyzer/bench/causes.mjs
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<OsString>,
     },

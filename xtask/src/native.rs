@@ -43,7 +43,7 @@ impl Faults {
     }
 }
 
-/// Runs a benchmark program of `tests/bench/`.
+/// Runs a benchmark program of `extras/bench/`.
 pub fn run_bench(program: &str, arguments: &[OsString]) -> Result<()> {
     let mut command = paths::cargo(&["run", "--locked", "--release", "-p", "quorumscope-bench", "--bin", program]);
     if program == "bench-node" {
@@ -58,10 +58,10 @@ pub fn run_chaos(arguments: &[OsString]) -> Result<()> {
     run_with_binary(paths::cargo(&["run", "--locked", "--example", "chaos", "--"]), arguments, sweep_binary)
 }
 
-/// Runs a script of `tests/bench/`.
+/// Runs a script of `extras/bench/`.
 pub fn run_script(path: &str, arguments: &[OsString], build_binary: fn() -> Result<PathBuf>) -> Result<()> {
     let mut node = Command::new("node");
-    node.arg(paths::root().join("tests/bench").join(path));
+    node.arg(paths::root().join("extras/bench").join(path));
     run_with_binary(node, arguments, build_binary)
 }
 

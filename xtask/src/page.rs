@@ -16,7 +16,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 /// The directories whose files the page serves under the same relative paths.
-const STATIC_DIRS: [&str; 3] = ["web/static", "analyzer/page/static", "federation/map/static"];
+const STATIC_DIRS: [&str; 3] = ["web/static", "extras/analyzer/page/static", "extras/federation/map/static"];
 
 /// The wasm module of the main page.
 const PAGE: &str = "quorumscope_web";
@@ -96,7 +96,7 @@ pub fn build_into(build: Build, out: &Path) -> Result<()> {
     }
     fs::create_dir(staging.join("example"))?;
     for name in EXAMPLE {
-        fs::copy(paths::root().join("tests/samples").join(name), staging.join("example").join(name))?;
+        fs::copy(paths::root().join("extras/analyzer/samples").join(name), staging.join("example").join(name))?;
     }
     match (has_node(), build) {
         (false, _) => {

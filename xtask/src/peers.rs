@@ -1,8 +1,8 @@
 //! Benchmarks our Raft against other crates, natively and in wasm.
 //!
-//! Runs the peer benchmark of `tests/bench/`, and the same loop as a wasm module in Node. Native and wasm runs are
+//! Runs the peer benchmark of `extras/bench/`, and the same loop as a wasm module in Node. Native and wasm runs are
 //! interleaved, so that background load affects both equally, and their medians are compared. One peer crate needs
-//! `protoc` to build; another bundles it. Read next: `tests/bench/src/lib.rs` for the loop.
+//! `protoc` to build; another bundles it. Read next: `extras/bench/src/lib.rs` for the loop.
 
 use crate::bindgen::Bindgen;
 use crate::median::median;
@@ -120,7 +120,7 @@ fn build_module() -> Result<PathBuf> {
     bindgen.generate(&module, "peers", &dir)?;
     fs::rename(dir.join("peers.js"), dir.join("peers.cjs"))?;
     let script = dir.join("peers.mjs");
-    fs::copy(paths::root().join("tests/bench/node/peers.mjs"), &script)?;
+    fs::copy(paths::root().join("extras/bench/node/peers.mjs"), &script)?;
     Ok(script)
 }
 

@@ -20,9 +20,9 @@ const STDIN: &str = "-";
 const SAMPLE: &str = "etcd-slow-disk";
 
 const SAMPLE_LOGS: [(&str, &str); 3] = [
-    ("m1.log", include_str!("../../../tests/samples/faults/etcd-3.4-slow-disk/m1.log")),
-    ("m2.log", include_str!("../../../tests/samples/faults/etcd-3.4-slow-disk/m2.log")),
-    ("m3.log", include_str!("../../../tests/samples/faults/etcd-3.4-slow-disk/m3.log")),
+    ("m1.log", include_str!("../../../extras/analyzer/samples/faults/etcd-3.4-slow-disk/m1.log")),
+    ("m2.log", include_str!("../../../extras/analyzer/samples/faults/etcd-3.4-slow-disk/m2.log")),
+    ("m3.log", include_str!("../../../extras/analyzer/samples/faults/etcd-3.4-slow-disk/m3.log")),
 ];
 
 /// An existing file or directory takes precedence over the sample.

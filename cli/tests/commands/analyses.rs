@@ -10,7 +10,7 @@ use serde_json::Value;
 use super::{expect_error, lossy_text, quorumscope, shipped_scenario, test_dir};
 
 fn sample_path(name: &str) -> String {
-    format!("{}/../tests/samples/{name}", env!("CARGO_MANIFEST_DIR"))
+    format!("{}/../extras/analyzer/samples/{name}", env!("CARGO_MANIFEST_DIR"))
 }
 
 fn analyze_command() -> Command {

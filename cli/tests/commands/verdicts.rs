@@ -5,7 +5,7 @@ use std::fs;
 use super::{expect_error, lossy_text, quorumscope, test_dir};
 
 fn sample_path(name: &str) -> String {
-    format!("{}/../tests/samples/{name}", env!("CARGO_MANIFEST_DIR"))
+    format!("{}/../extras/analyzer/samples/{name}", env!("CARGO_MANIFEST_DIR"))
 }
 
 fn write_file(name: &str, content: impl AsRef<[u8]>) -> String {

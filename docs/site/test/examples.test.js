@@ -56,7 +56,7 @@ function programExists(line) {
   const task = line.match(/^cargo xtask (\S+)/)?.[1];
   if (task) return new RegExp(`Task::${task.replaceAll("-", "")}\\b`, "i").test(read("xtask/src/main.rs"));
   const [, crate, kind, name] = line.match(/-p quorumscope-(\w+) .*--(bin|example) (\S+)/) ?? [];
-  const dir = { bench: "tests/bench", redb: "node/redb", sqlite: "node/sqlite" }[crate] ?? crate;
+  const dir = { bench: "extras/bench", redb: "extras/stores/redb", sqlite: "extras/stores/sqlite" }[crate] ?? crate;
   const path = crate
     ? `${dir}/${kind === "bin" ? "src/bin" : "examples"}/${name}`
     : line.replace(/^node /, "").split(" ")[0];

@@ -1,7 +1,7 @@
 //! Counters, tracing spans and log messages of a running node.
 //!
 //! The monitor compares each status with the previous one. It never affects the protocol, and drops spans if the
-//! exporter falls behind. `quorumscope analyze` parses the log messages, which `analyzer/core/src/logs/quorumscope.rs`
+//! exporter falls behind. `quorumscope analyze` parses the log messages, which `extras/analyzer/core/src/logs/quorumscope.rs`
 //! lists.
 
 use quorumscope_core::driver::Completion;

@@ -1,4 +1,4 @@
-//! The test kit on a small store with one fault at a time. `node/redb` has further cases.
+//! The test kit on a small store with one fault at a time. `extras/stores/redb` has further cases.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};

@@ -1,4 +1,4 @@
-//! Tests of state on disk, through the public API. `node/sqlite` has further tests with a real database.
+//! Tests of state on disk, through the public API. `extras/stores/sqlite` has further tests with a real database.
 
 #![cfg(target_os = "linux")]
 

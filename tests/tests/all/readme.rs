@@ -34,8 +34,8 @@ fn state_machine_guides_show_only_compiled_code() {
     );
     assert_blocks_come_from(upgrade_tests, upgrade_guide, "rust");
     let disk_examples = concat!(
-        include_str!("../../../node/sqlite/examples/sqlite/archive.rs"),
-        include_str!("../../../node/redb/tests/redb.rs"),
+        include_str!("../../../extras/stores/sqlite/examples/sqlite/archive.rs"),
+        include_str!("../../../extras/stores/redb/tests/redb.rs"),
     );
     assert_blocks_come_from(disk_examples, include_str!("../../../docs/how-to/keep-state-on-disk.md"), "rust");
 }

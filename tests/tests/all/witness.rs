@@ -150,7 +150,9 @@ fn table_rows_in_section(text: &str, heading: &str) -> Vec<Vec<String>> {
 fn known_traps_reference_existing_rules_or_tests() {
     let text = include_str!("../../../docs/reference/traps.md");
     let mut sources = Vec::new();
-    for dir in ["../core", "../federation/core", "../node/src", "../node/server/src", "../federation/server/src"] {
+    for dir in
+        ["../core", "../extras/federation/core", "../node/src", "../node/server/src", "../extras/federation/server/src"]
+    {
         collect_rust_sources(&PathBuf::from(env!("CARGO_MANIFEST_DIR")).join(dir), &mut sources);
     }
     let rows = ["## Raft", "## Byzantine", "## Storage"].map(|heading| table_rows_in_section(text, heading)).concat();

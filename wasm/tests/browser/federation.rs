@@ -10,12 +10,12 @@ use quorumscope_federation_lab::sim::Report;
 use wasm_bindgen_test::wasm_bindgen_test;
 
 const GOLDEN_AGENTS: &str = concat!(
-    include_str!("../../../tests/golden/digests-federation.txt"),
-    include_str!("../../../tests/golden/digests-federation-witnesses.txt"),
+    include_str!("../../../extras/federation/lab/golden/digests-federation.txt"),
+    include_str!("../../../extras/federation/lab/golden/digests-federation-witnesses.txt"),
 );
 const GOLDEN_SHARDS: &str = concat!(
-    include_str!("../../../tests/golden/digests-shards.txt"),
-    include_str!("../../../tests/golden/digests-shards-witnesses.txt"),
+    include_str!("../../../extras/federation/lab/golden/digests-shards.txt"),
+    include_str!("../../../extras/federation/lab/golden/digests-shards-witnesses.txt"),
 );
 
 fn assert_matches_golden<I, C, L>(golden: &str, name: &str, report: &Report<I, C, L>) {

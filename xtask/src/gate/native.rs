@@ -76,7 +76,16 @@ impl Group {
                 _ => Self::RealTime,
             };
         }
-        let simulated_dirs = ["analyzer", "core", "federation/core", "federation/lab", "lab", "wasm", "web"];
+        let simulated_dirs = [
+            "extras/analyzer",
+            "extras/tester/maelstrom",
+            "core",
+            "extras/federation/core",
+            "extras/federation/lab",
+            "lab",
+            "wasm",
+            "web",
+        ];
         if simulated_dirs.iter().any(|parent| dir.starts_with(parent)) { Self::Simulated } else { Self::RealTime }
     }
 }
@@ -409,16 +418,16 @@ mod tests {
         assert_eq!(Group::classify(Path::new("core/raft"), "tests::paper::a"), Group::Simulated);
         assert_eq!(Group::classify(Path::new("tests"), "parity::npm_package_in_chromium"), Group::RealTime);
         assert_eq!(Group::classify(Path::new("tests"), "new::a"), Group::RealTime);
-        assert_eq!(Group::classify(Path::new("federation/lab"), "a"), Group::Simulated);
+        assert_eq!(Group::classify(Path::new("extras/federation/lab"), "a"), Group::Simulated);
         assert_eq!(Group::classify(Path::new("federation/new"), "a"), Group::RealTime);
-        assert_eq!(Group::classify(Path::new("federation/server"), "api::tests::a"), Group::RealTime);
+        assert_eq!(Group::classify(Path::new("extras/federation/server"), "api::tests::a"), Group::RealTime);
         assert_eq!(Group::classify(Path::new("webhooks"), "a"), Group::RealTime);
     }
 
     #[test]
     fn crate_is_found_by_directory_or_package() {
         let members = workspace_members().unwrap();
-        for name in ["analyzer/core", "./analyzer/core/", "quorumscope-analysis"] {
+        for name in ["extras/analyzer/core", "./extras/analyzer/core/", "quorumscope-analysis"] {
             assert_eq!(find_member(&members, name).unwrap().package, "quorumscope-analysis");
         }
     }
@@ -429,7 +438,7 @@ mod tests {
         for dir in quick::SKIPPED_CRATES {
             assert!(find_member(&members, dir).unwrap().is_default, "{dir}");
         }
-        assert!(!find_member(&members, "tests/bench").unwrap().is_default);
+        assert!(!find_member(&members, "extras/bench").unwrap().is_default);
     }
 
     #[test]

@@ -6,15 +6,15 @@
 
 /// The directories of the crates that only `./test all` and `./test -p` compile. `cli` depends on most of the others.
 pub const SKIPPED_CRATES: [&str; 9] = [
-    "analyzer/core",
-    "analyzer/maelstrom",
-    "analyzer/page",
+    "extras/analyzer/core",
+    "extras/tester/maelstrom",
+    "extras/analyzer/page",
     "cli",
-    "federation/core",
-    "federation/lab",
-    "federation/server",
-    "node/redb",
-    "node/sqlite",
+    "extras/federation/core",
+    "extras/federation/lab",
+    "extras/federation/server",
+    "extras/stores/redb",
+    "extras/stores/sqlite",
 ];
 
 /// Tests that only `./test all` runs.

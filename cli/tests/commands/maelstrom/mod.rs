@@ -36,7 +36,7 @@ fn failure_text(report: &Value) -> String {
 }
 
 fn node_script(name: &str) -> String {
-    format!("{}/../tests/nodes/{name}", env!("CARGO_MANIFEST_DIR"))
+    format!("{}/../extras/tester/nodes/{name}", env!("CARGO_MANIFEST_DIR"))
 }
 
 /// Runs the command, and returns its exit code and its JSON.

@@ -34,7 +34,7 @@ fn settled_count(cluster: &Cluster, name: &str) -> Value {
 #[test]
 fn effects_run_exactly_once_despite_host_crashes() {
     let mut cluster = launch_federation(3);
-    fs::write(cluster.sandbox.dir.join("own.wat"), include_str!("../../../../federation/core/agents/relay.wat"))
+    fs::write(cluster.sandbox.dir.join("own.wat"), include_str!("../../../../extras/federation/core/agents/relay.wat"))
         .unwrap();
     retry_cli(&cluster, "agent run own.wat");
     retry_cli(&cluster, "agent run counter");

@@ -14,8 +14,11 @@ use super::monitoring::{await_health, await_series};
 pub(super) fn launch_federation(nodes: u16) -> Cluster {
     let plan = federation::plan(&binary(), nodes, "").with_override("NODE_SEGMENT_BYTES", 1 << 20);
     let cluster = Cluster::launch(plan.with_override("CONSENSUS_SNAPSHOT_THRESHOLD", 16));
-    fs::write(cluster.sandbox.dir.join("own.wat"), include_str!("../../../../federation/core/agents/counter.wat"))
-        .unwrap();
+    fs::write(
+        cluster.sandbox.dir.join("own.wat"),
+        include_str!("../../../../extras/federation/core/agents/counter.wat"),
+    )
+    .unwrap();
     cluster
 }
 
@@ -50,7 +53,7 @@ fn join_with_invitation(cluster: &Cluster, node: u16, invitation: &str) -> Resul
 
 /// The counter, with each request counted twice.
 pub(super) fn write_doubling_counter(cluster: &Cluster) {
-    let counter = include_str!("../../../../federation/core/agents/counter.wat");
+    let counter = include_str!("../../../../extras/federation/core/agents/counter.wat");
     let doubling = counter.replace("(i64.load (i32.const 16))", "(i64.shl (i64.load (i32.const 16)) (i64.const 1))");
     fs::write(cluster.sandbox.dir.join("doubling.wat"), doubling).unwrap();
 }

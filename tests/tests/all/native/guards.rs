@@ -89,7 +89,7 @@ fn federation_rejects_requests_over_limits() {
     let padded = |text: &str, bytes: usize| format!("{text}{}", " ".repeat(bytes - text.len()));
     let text_body = |bytes: usize| json!({ "text": "=".repeat(bytes) }).to_string();
     let spawn_body = |name: &str, count: Option<u32>| json!({ "name": name, "program": "counter", "count": count });
-    let program = include_str!("../../../../federation/core/agents/counter.wat");
+    let program = include_str!("../../../../extras/federation/core/agents/counter.wat");
     for (request, body, status, detail) in [
         (call, text_body(64 << 10), 200, ""),
         (call, text_body((64 << 10) + 1), 413, "a request may have at most 65536"),

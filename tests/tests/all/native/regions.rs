@@ -88,7 +88,7 @@ fn launch_regions() -> Cluster {
         .with_override("CONSENSUS_SNAPSHOT_THRESHOLD", 16);
     let cluster = Cluster::launch(plan);
 
-    let counter_program = include_str!("../../../../federation/core/agents/counter.wat");
+    let counter_program = include_str!("../../../../extras/federation/core/agents/counter.wat");
     fs::write(cluster.sandbox.dir.join("visits.wat"), counter_program).unwrap();
     cluster
 }

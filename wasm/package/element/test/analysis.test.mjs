@@ -1,4 +1,4 @@
-// Tests the log viewer (analysis.html) with the files in tests/samples, under the relay's content security policy.
+// Tests the log viewer (analysis.html) with the files in extras/analyzer/samples, under the relay's content security policy.
 
 import { cpSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -6,9 +6,9 @@ import { ROOT, axe, drop, expect, onScreens, settle } from "../../../../tests/br
 import { test } from "./pages.mjs";
 
 const WIDE = { viewport: { width: 1440, height: 900 } };
-const sample = (name) => join(ROOT, "tests/samples", name);
+const sample = (name) => join(ROOT, "extras/analyzer/samples", name);
 const LOGS = [1, 2, 3].map((member) => sample(`hashicorp-raft-${member}.log`));
-/** From tests/samples/README.md. */
+/** From extras/analyzer/samples/README.md. */
 const LEADERS = ["term 2 n1", "term 3 n2", "term 4 n1", "term 5 n2", "term 6 n1", "term 7 n2"];
 
 const relay = readFileSync(join(ROOT, "relay/src/page.rs"), "utf8");

@@ -1,0 +1,211 @@
+// node extras/bench/node/live.mjs [--protocol raft] [--rate 1000] [--seconds 60] [--value-bytes 6]
+// Measures the live view against separate daemons: how long a leader change and a snapshot transfer stay on the screen,
+// and the view's lag, memory and history under load. Exits with 1 if a target is missed.
+// QUORUMSCOPE_BIN and QUORUMSCOPE_PAGE choose the builds, which should be optimised.
+import { spawn } from "node:child_process";
+import { randomBytes } from "node:crypto";
+import { once } from "node:events";
+import { mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { Agent, request } from "node:http";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
+import { parseArgs } from "node:util";
+import { DIST, ROOT, launch, newTab } from "../../../wasm/package/element/test/harness.mjs";
+
+const BINARY = process.env.QUORUMSCOPE_BIN ?? join(ROOT, "target/release/quorumscope");
+const MIN_VISIBLE_MS = 1_500;
+const MAX_LAG_MS = 10_000;
+const MAX_MEMORY_MB = 128;
+const MAX_IN_FLIGHT = 256;
+/** More sequential writes than a Byzantine replica retains batches. */
+const COMPACTING_WRITES = 300;
+
+const { values: options } = parseArgs({
+  options: {
+    protocol: { type: "string", multiple: true, default: ["raft", "pbft"] },
+    rate: { type: "string", default: "1000" },
+    seconds: { type: "string", default: "60" },
+    "value-bytes": { type: "string", default: "6" },
+    port: { type: "string", default: "7900" },
+  },
+});
+
+/** Runs in the page. Samples the caption and the lag in every frame, and captures the WebAssembly memory. */
+function observe() {
+  const probe = { episodes: [], offset: Infinity, lag: 0, frames: 0, sampled: false };
+  window.probe = probe;
+  for (const name of ["instantiate", "instantiateStreaming"]) {
+    const original = WebAssembly[name];
+    WebAssembly[name] = async (...parameters) => {
+      const result = await original(...parameters);
+      probe.memory ??= (result.instance ?? result).exports.memory;
+      return result;
+    };
+  }
+  const find = (name) => document.querySelector(`[data-testid=${name}]`);
+  let shown = Infinity;
+  const frame = () => {
+    requestAnimationFrame(frame);
+    const timeline = find("timeline");
+    if (!timeline) return;
+    const now = performance.now();
+    // The most punctual record gives the offset between the page's clock and the cluster's.
+    probe.offset = Math.min(
+      probe.offset,
+      timeline.ariaValueMax > 0.001 ? now - timeline.ariaValueMax * 1_000 : Infinity,
+    );
+    // The previous frame has been on the screen until now.
+    probe.lag = Math.max(probe.lag, now - probe.offset - shown);
+    shown = timeline.ariaValueNow * 1_000;
+    probe.frames += 1;
+    probe.sampled ||= find("sampling") !== null;
+    const text = find("episode")?.textContent;
+    const last = probe.episodes.at(-1);
+    if (last && last.text === text) return;
+    if (last) last.visible = now - last.since;
+    probe.episodes.push({ text, since: now });
+  };
+  frame();
+}
+
+/** Waits until a replay with a matching caption has ended, and returns it. */
+async function replay(page, pattern) {
+  const ended = (pattern) => window.probe.episodes.find(({ text, visible }) => visible && pattern.test(text));
+  return (await page.waitForFunction(ended, pattern)).jsonValue();
+}
+
+/** Returns a function that writes through a node, and resolves to whether the write succeeded. */
+function writer(dir) {
+  const headers = { Authorization: `Bearer ${readFileSync(join(dir, "admin.token"), "utf8").trim()}` };
+  const agent = new Agent({ keepAlive: true });
+  let count = 0;
+  return (node) =>
+    new Promise((resolve) => {
+      count += 1;
+      const url = `http://127.0.0.1:${Number(options.port) + Number(node.slice(1))}/kv/k${count % 100}`;
+      const put = request(url, { method: "PUT", headers, agent }, (response) =>
+        resolve(response.resume().statusCode < 300),
+      );
+      const value = randomBytes(Math.ceil(options["value-bytes"] / 2)).toString("hex");
+      put.on("error", () => resolve(false)).end(value);
+    });
+}
+
+/** Writes at the requested rate, and returns the number of successes. */
+async function load(write, seconds) {
+  const start = performance.now();
+  const pending = new Set();
+  let sent = 0;
+  let succeeded = 0;
+  for (let elapsed = 0; elapsed < seconds; elapsed = (performance.now() - start) / 1_000) {
+    for (; sent < elapsed * options.rate && pending.size < MAX_IN_FLIGHT; sent++) {
+      const result = write().then((isOk) => {
+        succeeded += isOk;
+        pending.delete(result);
+      });
+      pending.add(result);
+    }
+    await sleep(5);
+  }
+  await Promise.all(pending);
+  return succeeded;
+}
+
+async function measure(page, protocol, write) {
+  const leader = () => page.locator(".ring [data-role=leader][data-status=up]").first().getAttribute("data-node");
+  const act = async (node, action) => {
+    await page.locator(`.ring [data-node=${node}] .body`).dispatchEvent("click");
+    if (action === "snapshot") await page.getByTestId("menu-more").dispatchEvent("click");
+    await page.getByTestId(`menu-${action}`).dispatchEvent("click");
+  };
+  const report = (name, value, isMet) => {
+    console.log(`${protocol}  ${isMet ? "ok    " : "MISSED"}  ${name}: ${value}`);
+    if (!isMet) process.exitCode = 1;
+  };
+  const reportReplay = ({ text, visible }) =>
+    report(`“${text}” on the screen`, `${Math.round(visible)} ms`, visible >= MIN_VISIBLE_MS);
+
+  await write(await leader());
+  await page.getByTestId("playback").getByText("Real time").waitFor();
+  await page.evaluate(() => window.probe.episodes.splice(0));
+  const old = await leader();
+  await act(old, "crash");
+  await page.locator(".ring [data-status=crashed]").waitFor();
+  await write(old === "n2" ? "n3" : "n2");
+  reportReplay(await replay(page, /election|view change/));
+
+  const next = await leader();
+  for (let count = 0; count < COMPACTING_WRITES; count++) await write(next);
+  if (["raft", "paxos"].includes(protocol)) await act(next, "snapshot");
+  await act(old, "restart");
+  reportReplay(await replay(page, /snapshot/));
+
+  await page.keyboard.press("Escape");
+  await write(next);
+  await page.getByTestId("playback").getByText("Slow motion").waitFor();
+  await page.evaluate(() => Object.assign(window.probe, { lag: 0, frames: 0, sampled: false }));
+  const start = performance.now();
+  const memory = [];
+  let written = 0;
+  for (let quarter = 0; quarter < 4; quarter++) {
+    written += await load(() => write(next), options.seconds / 4);
+    memory.push(page.evaluate(() => Math.round(window.probe.memory.buffer.byteLength / 1e6)));
+  }
+  const seconds = (performance.now() - start) / 1_000;
+  const megabytes = await Promise.all(memory);
+  const { lag, frames, sampled } = await page.evaluate(() =>
+    new Promise(requestAnimationFrame).then(() => window.probe),
+  );
+  report("writes/s", Math.round(written / seconds), written / seconds >= 0.95 * options.rate);
+  report("largest lag", `${Math.round(lag)} ms, at ${Math.round(frames / seconds)} frames/s`, lag <= MAX_LAG_MS);
+  report("memory after each quarter", `${megabytes.join(", ")} MB`, megabytes.at(-1) <= MAX_MEMORY_MB);
+  await page.getByTestId("zoom-all").dispatchEvent("click");
+  await page.evaluate(() => new Promise(requestAnimationFrame));
+  const history = await page.getByTestId("timeline").evaluate((strip) => strip.ariaValueMax - strip.ariaValueMin);
+  const position = await page.getByTestId("position").textContent();
+  console.log(`${protocol}          history: ${Math.round(history)} s, ${position.split(" ").at(-1)} records`);
+  report("sampling is stated", sampled, sampled);
+  report("console messages", page.messages.join("; ") || "none", page.messages.length === 0);
+}
+
+for (const protocol of options.protocol) {
+  const dir = mkdtempSync(join(tmpdir(), "quorumscope-live-"));
+  const words = [
+    "cluster",
+    "--dir",
+    dir,
+    "--port",
+    options.port,
+    "--protocol",
+    protocol,
+    "--web",
+    "--listen",
+    "127.0.0.1:0",
+    "--web-dir",
+    DIST,
+  ];
+  const cluster = spawn(BINARY, words, { stdio: ["ignore", "pipe", "inherit"] });
+  const exited = once(cluster, "exit");
+  const link = await new Promise((resolve, reject) => {
+    let output = "";
+    cluster.stdout.on("data", (data) => {
+      output += data;
+      const match = /live cluster +(\S+)\n/.exec(output);
+      if (match) resolve(match[1]);
+    });
+    exited.then(() => reject(new Error(`the cluster has exited: ${output}`)));
+  });
+  let browser;
+  try {
+    browser = await launch();
+    const page = await newTab(browser, { viewport: { width: 1440, height: 900 } });
+    await page.addInitScript(observe);
+    await page.goto(link);
+    await measure(page, protocol, writer(dir));
+  } finally {
+    cluster.kill();
+    await Promise.all([exited, browser?.close()]);
+    rmSync(dir, { recursive: true });
+  }
+}
