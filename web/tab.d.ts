@@ -2,7 +2,7 @@
 
 import type { PbftState, State as PublicState } from "../wasm/package/src/join";
 
-/** `Screen` in core/live/src/tab/screen.rs. The npm package documents the inherited fields. */
+/** `Screen` in core/tabs/src/tab/screen.rs. The npm package documents the inherited fields. */
 export interface Screen extends Required<Omit<PublicState, "runs">> {
   /** The voters that the simulated partition separates from this tab. */
   cut: number[];
@@ -14,7 +14,7 @@ export interface Screen extends Required<Omit<PublicState, "runs">> {
   prediction: Prediction | null;
 }
 
-/** `Slide` in core/live/src/message.rs. */
+/** `Slide` in core/tabs/src/message.rs. */
 export interface Slide {
   link: string;
   question: string;

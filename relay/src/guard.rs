@@ -31,7 +31,7 @@ pub(crate) async fn reject_foreign_requests(
 ) -> Response {
     match check_host_and_origin(request.headers(), request.version(), request.uri().authority(), &allowed_hosts) {
         Ok(()) => next.run(request).await,
-        Err(HeaderRejection::ForeignOrigin(_)) if request.uri().path() == quorumscope_live::frame::PATH => {
+        Err(HeaderRejection::ForeignOrigin(_)) if request.uri().path() == quorumscope_tabs::frame::PATH => {
             next.run(request).await
         }
         Err(rejection) => (StatusCode::FORBIDDEN, format!("{rejection}\n")).into_response(),

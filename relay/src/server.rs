@@ -159,7 +159,7 @@ impl Relay {
         let metrics = async move |State(switch): State<Arc<Switch>>| switch.metrics(socket_count.open_sockets());
         let max_websockets = self.max_websockets.saturating_add(switch.max_connections());
 
-        let routes = Router::new().route(quorumscope_live::frame::PATH, any(open_party));
+        let routes = Router::new().route(quorumscope_tabs::frame::PATH, any(open_party));
         let routes = routes.route("/health", get(report_health)).route("/metrics", get(metrics)).with_state(switch);
         Self { router: self.router.merge(routes), max_websockets, ..self }
     }

@@ -8,8 +8,8 @@ use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use futures_util::{SinkExt as _, StreamExt as _};
-use quorumscope_live::frame::{self, DownFrame, Registration, UpFrame};
-use quorumscope_live::trust::{Credential, Entropy, Key, Room};
+use quorumscope_tabs::frame::{self, DownFrame, Registration, UpFrame};
+use quorumscope_tabs::trust::{Credential, Entropy, Key, Room};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::net::TcpSocket;
 use tokio::sync::mpsc;

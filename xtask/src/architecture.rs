@@ -45,16 +45,16 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
         "quorumscope-analysis-page",
         &["quorumscope-core", "quorumscope-lab", "quorumscope-figure", "quorumscope-analysis"],
     ),
-    ("quorumscope-live", &["quorumscope-core"]),
-    ("quorumscope-tab", &["quorumscope-core", "quorumscope-figure", "quorumscope-live"]),
-    ("quorumscope-relay", &["quorumscope-core", "quorumscope-live"]),
+    ("quorumscope-tabs", &["quorumscope-core"]),
+    ("quorumscope-tab", &["quorumscope-core", "quorumscope-figure", "quorumscope-tabs"]),
+    ("quorumscope-relay", &["quorumscope-core", "quorumscope-tabs"]),
     ("quorumscope-node", &["quorumscope-core"]),
-    ("quorumscope-server", &["quorumscope-core", "quorumscope-live", "quorumscope-node"]),
+    ("quorumscope-server", &["quorumscope-core", "quorumscope-tabs", "quorumscope-node"]),
     (
         "quorumscope-federation-server",
         &["quorumscope-core", "quorumscope-federation", "quorumscope-node", "quorumscope-server"],
     ),
-    ("quorumscope-serve", &["quorumscope-core", "quorumscope-live", "quorumscope-relay", "quorumscope-server"]),
+    ("quorumscope-serve", &["quorumscope-core", "quorumscope-tabs", "quorumscope-relay", "quorumscope-server"]),
     (
         "quorumscope",
         &[

@@ -1,20 +1,20 @@
 //! Connects a native node to a room of browser tabs.
 //!
-//! `quorumscope_live::member` validates what tabs send. This module supplies it with the socket.
+//! `quorumscope_tabs::member` validates what tabs send. This module supplies it with the socket.
 
 use bytes::Bytes;
 use quorumscope_core::record::Record;
 use quorumscope_core::types::MonoTime;
-use quorumscope_live::frame::RelayRejection;
-use quorumscope_live::member::Member;
-use quorumscope_live::pbft::ReplicaLink;
-use quorumscope_live::trust::{Entropy, Key, Room};
 use quorumscope_node::net::socket::Socket;
 use quorumscope_node::os::clock::unix_now_us;
 use quorumscope_node::os::entropy::{EntropyError, random_secret, random_seed};
 use quorumscope_node::runtime::tabs::{TabPeer, TabRoom};
 use quorumscope_node::runtime::{NodeError, settings};
 use quorumscope_node::setup::config::NodeConfig;
+use quorumscope_tabs::frame::RelayRejection;
+use quorumscope_tabs::member::Member;
+use quorumscope_tabs::pbft::ReplicaLink;
+use quorumscope_tabs::trust::{Entropy, Key, Room};
 use tokio::sync::mpsc;
 
 struct Connection {
@@ -47,7 +47,7 @@ pub(crate) fn connect_to_switch(relay: &str, seed: u64) -> Socket<Option<Bytes>>
     let (scheme, after_scheme) = relay.split_once("://").unwrap_or(("ws", relay));
     let scheme = if matches!(scheme, "https" | "wss") { "wss" } else { "ws" };
     let authority = after_scheme.split('/').next().unwrap_or(after_scheme);
-    let url = format!("{scheme}://{authority}{}", quorumscope_live::frame::PATH);
+    let url = format!("{scheme}://{authority}{}", quorumscope_tabs::frame::PATH);
     Socket::spawn(url, None, seed, |frame| Some(Some(frame)), || None)
 }
 

@@ -19,8 +19,8 @@ use prometheus_client::encoding::prometheus_text;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::ConstGauge;
 use prometheus_client::registry::Registry;
-use quorumscope_live::frame::{self, DownFrame, Lane, RelayRejection};
-use quorumscope_live::trust::{Address, Room};
+use quorumscope_tabs::frame::{self, DownFrame, Lane, RelayRejection};
+use quorumscope_tabs::trust::{Address, Room};
 use tokio::sync::{Semaphore, mpsc, watch};
 
 /// Configuration for a `Switch`.

@@ -13,8 +13,8 @@ use async_nats::connection::State;
 use async_nats::{Client, ConnectError, ConnectOptions, ServerAddr, SubscribeError, Subscriber};
 use bytes::Bytes;
 use futures_util::StreamExt as _;
-use quorumscope_live::frame::{Lane, MAX_FRAME_BYTES};
-use quorumscope_live::trust::Address;
+use quorumscope_tabs::frame::{Lane, MAX_FRAME_BYTES};
+use quorumscope_tabs::trust::Address;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 

@@ -11,8 +11,8 @@ use axum::response::Response;
 use bytes::Bytes;
 use futures_util::stream::{SplitSink, SplitStream};
 use futures_util::{SinkExt as _, StreamExt as _};
-use quorumscope_live::frame::{self, DownFrame, Lane, MAX_FRAME_BYTES, Registration, RelayRejection, UpFrame};
-use quorumscope_live::trust::Address;
+use quorumscope_tabs::frame::{self, DownFrame, Lane, MAX_FRAME_BYTES, Registration, RelayRejection, UpFrame};
+use quorumscope_tabs::trust::Address;
 use tokio::sync::{mpsc, watch};
 use tokio::time::timeout;
 

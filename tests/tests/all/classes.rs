@@ -1,6 +1,6 @@
 //! Tests that the host's policy keeps a class's cluster live while phones lock and wake at random.
 //!
-//! The laboratory runs the nodes and its checkers, and `quorumscope_live::policy` makes the membership changes.
+//! The laboratory runs the nodes and its checkers, and `quorumscope_tabs::policy` makes the membership changes.
 
 use quorumscope_core::membership::Membership;
 use quorumscope_core::protocol::Role;
@@ -9,7 +9,7 @@ use quorumscope_core::rng::Rng;
 use quorumscope_core::types::{LogIndex, NodeId, Time, TimeDelta};
 use quorumscope_lab::check::linearizable::{self, Verdict};
 use quorumscope_lab::scenario::{Run, Scenario};
-use quorumscope_live::policy::{self, Mode, NodeHealth, PolicyAction};
+use quorumscope_tabs::policy::{self, Mode, NodeHealth, PolicyAction};
 
 const VOTER_SEATS: usize = 5;
 const PHONES: u32 = 8;

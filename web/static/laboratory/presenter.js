@@ -4,7 +4,7 @@
 // sidebar that stays visible during lessons. Names are always set as text.
 
 /**
- * @typedef {object} Room `Overview` in `core/live/src/host/presenter.rs`, which documents the fields, and four more.
+ * @typedef {object} Room `Overview` in `core/tabs/src/host/presenter.rs`, which documents the fields, and four more.
  * @property {number | null} seats
  * @property {boolean} isFounding
  * @property {number} voters

@@ -1,13 +1,13 @@
 //! The JavaScript interface of both wasm modules. `static/tab/worker.js` drives it.
 //!
-//! This file only converts values; `quorumscope_live::tab` has the logic. Times are `performance.now()` milliseconds.
+//! This file only converts values; `quorumscope_tabs::tab` has the logic. Times are `performance.now()` milliseconds.
 
 use js_sys::{Array, Uint8Array};
 use quorumscope_core::machine::kv::Operation;
 use quorumscope_core::types::MonoTime;
-use quorumscope_live::pbft::Attack;
-use quorumscope_live::tab::{self, Failure, Input, JournalWrite};
-use quorumscope_live::trust::Invitation;
+use quorumscope_tabs::pbft::Attack;
+use quorumscope_tabs::tab::{self, Failure, Input, JournalWrite};
+use quorumscope_tabs::trust::Invitation;
 use serde::Serialize;
 use wasm_bindgen::prelude::*;
 

@@ -3,6 +3,6 @@
 pub mod bindings;
 mod pictures;
 
-type Protocol = quorumscope_live::pbft::Replica;
+type Protocol = quorumscope_tabs::pbft::Replica;
 
 fn main() {}

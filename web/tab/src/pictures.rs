@@ -2,7 +2,7 @@
 
 use quorumscope_core::types::{NodeId, Term};
 use quorumscope_figure::draw::tab::{self, KnownCluster, KnownEntry, KnownNode, RingStyle, Tally};
-use quorumscope_live::tab::{Line, Screen};
+use quorumscope_tabs::tab::{Line, Screen};
 
 /// The inputs of the latest pictures. Most turns handle a heartbeat, and change neither.
 #[derive(Default)]

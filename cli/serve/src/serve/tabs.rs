@@ -6,9 +6,9 @@ use std::path::{Path, PathBuf};
 
 use hyper::Uri;
 use quorumscope_core::types::TimeDelta;
-use quorumscope_live::policy::Mode;
 use quorumscope_server::config::ProtocolKind;
 use quorumscope_server::{TabSettings, qr_code};
+use quorumscope_tabs::policy::Mode;
 
 use super::{ServeError, reachable_address};
 use crate::number::integer;

@@ -30,7 +30,7 @@ const CLASS_WRITE_TIMEOUT: TimeDelta = TimeDelta::from_secs(10);
 pub(super) fn new_client(protocol: ProtocolKind, cluster: &ClusterInfo) -> Client<()> {
     let mut config = ClientConfig::interactive(routing(protocol));
     if protocol == ProtocolKind::Pbft {
-        config.timeout = quorumscope_live::pbft::CLIENT_TIMEOUT;
+        config.timeout = quorumscope_tabs::pbft::CLIENT_TIMEOUT;
     }
     let nodes = if config.routing == Routing::PresumedLeader { &cluster.nodes } else { &cluster.voters };
     Client::new(CLIENT, nodes.clone(), config)

@@ -1,6 +1,6 @@
 //! Lets browser tabs join the host's cluster as nodes.
 //!
-//! `quorumscope_live::host` decides which tabs are admitted and which of them vote. This module supplies its I/O
+//! `quorumscope_tabs::host` decides which tabs are admitted and which of them vote. This module supplies its I/O
 //! (socket, clock and state file) and forwards the tabs' records to the live view. `presenter` serves the presenter,
 //! and `commands` handles commands from the live view.
 
@@ -17,11 +17,11 @@ use quorumscope_core::crypto::{Identity, PublicKey};
 use quorumscope_core::record::{Body, Endpoint};
 use quorumscope_core::types::{ClientId, NodeId, TimeDelta};
 use quorumscope_core::wire::Frame;
-use quorumscope_live::host::{ClientKeys, Host, HostState, Settings};
-use quorumscope_live::message::{ClusterParams, RoomProtocol};
-use quorumscope_live::pbft::ReplicaLink;
-use quorumscope_live::policy::Mode;
-use quorumscope_live::trust::{Entropy, Key};
+use quorumscope_tabs::host::{ClientKeys, Host, HostState, Settings};
+use quorumscope_tabs::message::{ClusterParams, RoomProtocol};
+use quorumscope_tabs::pbft::ReplicaLink;
+use quorumscope_tabs::policy::Mode;
+use quorumscope_tabs::trust::{Entropy, Key};
 use tokio::sync::oneshot;
 use tokio::time::{Interval, MissedTickBehavior};
 

@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use futures_util::{SinkExt as _, StreamExt as _};
 use quorumscope_core::types::NodeId;
-use quorumscope_live::frame::{self, DownFrame, Lane, Registration, RelayRejection, UpFrame};
-use quorumscope_live::trust::{Address, Credential, Grant, Key, Rights, Room};
 use quorumscope_relay::{Relay, Settings, Switch, SwitchSettings};
+use quorumscope_tabs::frame::{self, DownFrame, Lane, Registration, RelayRejection, UpFrame};
+use quorumscope_tabs::trust::{Address, Credential, Grant, Key, Rights, Room};
 use tokio::sync::oneshot;
 use tokio_tungstenite::tungstenite::Message;
 

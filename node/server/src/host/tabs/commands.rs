@@ -6,9 +6,9 @@ use quorumscope_core::membership::MembershipChange;
 use quorumscope_core::record::Command;
 use quorumscope_core::types::NodeId;
 use quorumscope_core::wire::{ErrorCode, Problem};
-use quorumscope_live::host::{Host, PresenterCommand};
-use quorumscope_live::message::HostCommand;
-use quorumscope_live::policy::{Mode, max_voting_tabs};
+use quorumscope_tabs::host::{Host, PresenterCommand};
+use quorumscope_tabs::message::HostCommand;
+use quorumscope_tabs::policy::{Mode, max_voting_tabs};
 
 use crate::host::HostLoop;
 

@@ -1,8 +1,8 @@
 //! JSON interface for the presenter: receives commands and publishes the room overview.
 
 use qrcodegen::{QrCode, QrCodeEcc};
-use quorumscope_live::host::PresenterCommand;
-use quorumscope_live::policy::Mode;
+use quorumscope_tabs::host::PresenterCommand;
+use quorumscope_tabs::policy::Mode;
 use serde_json::json;
 use tokio::sync::{mpsc, oneshot, watch};
 
@@ -16,9 +16,9 @@ const COMMAND_QUEUE_CAPACITY: usize = 16;
 pub struct Presenter {
     /// The initial invitation link.
     pub link: String,
-    /// The latest `quorumscope_live::host::Overview` as JSON, extended with `link`, `code`, `round` and `trouble`.
+    /// The latest `quorumscope_tabs::host::Overview` as JSON, extended with `link`, `code`, `round` and `trouble`.
     pub overview: watch::Receiver<String>,
-    /// Accepts a `quorumscope_live::host::PresenterCommand` as JSON, with a reply channel. If the command is rejected,
+    /// Accepts a `quorumscope_tabs::host::PresenterCommand` as JSON, with a reply channel. If the command is rejected,
     /// the reply is `{"rejected": REASON}`.
     pub commands: mpsc::Sender<(String, oneshot::Sender<String>)>,
     /// The error that currently prevents tabs from joining, if any.

@@ -20,9 +20,9 @@
 //!
 //! ```
 //! use quorumscope_core::types::MonoTime;
-//! use quorumscope_live::frame::{self, DownFrame, UpFrame};
-//! use quorumscope_live::tab::{Input, Tab};
-//! use quorumscope_live::trust::{Invitation, Key, Room};
+//! use quorumscope_tabs::frame::{self, DownFrame, UpFrame};
+//! use quorumscope_tabs::tab::{Input, Tab};
+//! use quorumscope_tabs::trust::{Invitation, Key, Room};
 //!
 //! let room = Room::new("relay token", &Key::new([1; 32]).public());
 //! // A real caller persists `_write` before the first turn.
