@@ -18,7 +18,7 @@ const ENGINE_CRATES: [&str; 10] = [
     "core/paxos",
     "core/pbft",
     "core/raft",
-    "lab",
+    "lab/sim",
 ];
 
 fn main() -> io::Result<()> {

@@ -1,4 +1,4 @@
-// Reads share links of version 1. `lab/src/scenario/share.rs` defines the format: deflated postcard data.
+// Reads share links of version 1. `lab/sim/src/scenario/share.rs` defines the format: deflated postcard data.
 
 import { inflateRawSync } from "node:zlib";
 

@@ -27,7 +27,7 @@ pub fn find_violations(root: &Path) -> io::Result<Vec<String>> {
     let base = imports_in("core/base/src")?;
     let machine = imports_in("core/machine/src")?;
     let core = imports_in("core/src")?;
-    let mut lab = imports_in("lab/src")?;
+    let mut lab = imports_in("lab/sim/src")?;
     let mut node = imports_in("node/src")?;
     // The crate root is above all layers.
     node.retain(|(from, _), _| from != "lib");

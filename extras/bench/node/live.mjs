@@ -170,7 +170,7 @@ async function measure(page, protocol, write) {
 }
 
 for (const protocol of options.protocol) {
-  const dir = mkdtempSync(join(tmpdir(), "quorumscope-tabs-"));
+  const dir = mkdtempSync(join(tmpdir(), "quorumscope-live-"));
   const words = [
     "cluster",
     "--dir",

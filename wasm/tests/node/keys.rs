@@ -7,7 +7,7 @@ use quorumscope_core::types::NodeId;
 use quorumscope_lab::keys::{Keys, Scheme};
 use wasm_bindgen_test::wasm_bindgen_test;
 
-/// The tests in `lab/src/keys.rs` compare this file with native signatures.
+/// The tests in `lab/sim/src/keys.rs` compare this file with native signatures.
 const NATIVE_SIGNATURES: &str = include_str!("../../../tests/golden/signatures.txt");
 
 /// The seed from which all keys are derived.

@@ -173,5 +173,5 @@ export const STRINGS = {
   notCopied: "Could not copy the link. Copy it from the address bar.",
 };
 
-/** Maximum note length, as in `lab/src/scenario/share.rs`. */
+/** Maximum note length, as in `lab/sim/src/scenario/share.rs`. */
 export const MAX_NOTE = 280;

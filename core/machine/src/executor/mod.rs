@@ -6,7 +6,7 @@
 //! | wrapper | disk | used by |
 //! | --- | --- | --- |
 //! | `RecordingExecutor` in `quorumscope-core` adds records, a clock and signature checks | the caller's | native nodes and browser tabs |
-//! | `lab/src/sim/execute.rs` adds records, digests, checkers and attacks | simulated | the laboratory |
+//! | `lab/sim/src/sim/execute.rs` adds records, digests, checkers and attacks | simulated | the laboratory |
 //! | [`Executor`] completes each write within the step | memory | [`MemoryCluster`], twins and benchmarks |
 //! | none | simulated | the groups of federation and shards, and the test clusters |
 //!

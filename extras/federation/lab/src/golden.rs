@@ -1,6 +1,6 @@
 //! Golden digests that detect changes in simulated runs.
 //!
-//! The end-to-end tests compare each run with its line in `tests/golden/`. A behaviour change alters these lines:
+//! The end-to-end tests compare each run with its line in `golden/`. A behaviour change alters these lines:
 //! review the change, then run the tests with `BLESS=1`.
 
 use std::fs;
