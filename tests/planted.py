@@ -57,7 +57,7 @@ SWITCH = """({ static IS_ON: std::sync::LazyLock<bool> =
 
 
 def build():
-    os.chdir(Path(__file__).resolve().parents[2])
+    os.chdir(Path(__file__).resolve().parents[1])
     originals = {}
     try:
         for name, _, file, correct, faulty in FAULTS:

@@ -24,7 +24,7 @@ jobs:
       - uses: actions/setup-node@v7
         with:
           node-version: 22
-      - run: ./test all long template-all
+      - run: QUORUMSCOPE_SEEDS=all ./test all extras nightly
       - name: Explore new seeds
         if: ${{ !cancelled() }}
         run: |

@@ -26,5 +26,5 @@ jobs:
         with:
           persist-credentials: false
       - run: rustup toolchain install --no-self-update
-      - run: cargo check --locked --workspace --all-targets --features xtask/bindgen,xtask/run
+      - run: cargo check --locked --workspace --all-targets --features quorumscope/extras,xtask/bindgen,xtask/run
       - run: ./test

@@ -34,9 +34,9 @@ jobs:
           path: target/browser-tests
           if-no-files-found: ignore
 
-  lints-and-wasm-pack:
+  extras:
     runs-on: ubuntu-24.04
-    timeout-minutes: 60
+    timeout-minutes: 120
     env:
       CHROME: /usr/bin/google-chrome
     steps:
@@ -46,4 +46,4 @@ jobs:
       - uses: actions/setup-node@v7
         with:
           node-version: 22
-      - run: ./test clippy docs clippy-wasm wasm-node wasm-browser template
+      - run: ./test extras

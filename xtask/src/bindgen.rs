@@ -1,6 +1,6 @@
 //! Runs wasm-bindgen as a library.
 //!
-//! The library takes longer to compile than the rest of this program, so the quick tier of tests leaves it out.
+//! The library takes longer to compile than the rest of this program, so `cargo test` leaves it out.
 
 use anyhow::Result;
 use std::path::Path;

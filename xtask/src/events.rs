@@ -4,7 +4,6 @@
 //! are interleaved, so that background load affects all equally. [`compare_with_commit`] compares native speed
 //! with an older commit.
 
-use crate::median::median;
 use crate::{package, paths};
 use anyhow::{Context as _, Result, bail};
 use serde_json::{Value, json};
@@ -134,4 +133,10 @@ fn json_output(command: &mut Command) -> Result<Value> {
 fn events_per_second(result: &Value) -> Result<f64> {
     let number = |name: &str| result[name].as_f64().with_context(|| format!("the benchmark output has no {name}"));
     Ok(number("events")? / number("seconds")?)
+}
+
+/// Sorts the samples and returns the middle one, or the lower of the middle two. Without samples it returns NaN.
+pub fn median(samples: &mut [f64]) -> f64 {
+    samples.sort_by(f64::total_cmp);
+    samples.get(samples.len().saturating_sub(1) / 2).copied().unwrap_or(f64::NAN)
 }

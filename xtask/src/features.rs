@@ -1,7 +1,7 @@
-//! Checks that native builds share one feature set.
+//! Checks that only the executable's features reach `extras/`, and that native builds share one feature set.
 //!
 //! Cargo unifies features over the selected packages only, so each `-p` could compile its own copy of the core. The
-//! package `xtask/features` depends on all our libraries, with every feature that the workspace enables. A build that
+//! package `xtask/features` depends on the libraries outside `extras/`, with every feature that the workspace enables. A build that
 //! selects it as well gets these features, without compiling more. No crate depends on it, so release builds and
 //! published crates keep their own features.
 
@@ -11,6 +11,9 @@ use std::collections::BTreeSet;
 
 /// The package to select beside the one that is built. It is also a default member of the workspace.
 pub const PACKAGE: &str = "workspace-features";
+
+/// Selects the default members and the extras. The wasm tools would add about 200 crates for one short file.
+pub const WHOLE_WORKSPACE: [&str; 2] = ["--workspace", "--exclude=wasm-tools"];
 
 /// Selects the library for applications, without its optional features.
 pub const MINIMAL_LIBRARY: [&str; 3] = ["-p", "quorumscope-node", "--no-default-features"];
@@ -26,11 +29,14 @@ const LIBRARY_VERSION_LIMITS: [(&str, usize); 6] = [
     ("sha2", 2),
 ];
 
-/// Fails if a dependency of [`PACKAGE`] has more features in a build of all tests, or if the minimal library has grown.
+/// Fails if a default member depends on an extra, if the minimal library has grown, or if a dependency of [`PACKAGE`] has
+/// more features in a build of all tests.
 pub fn check() -> Result<()> {
+    check_extras_are_optional()?;
     check_minimal_library()?;
     let own_features = resolved_features(&["-p", PACKAGE])?;
-    let unified_features = resolved_features(&["--features=xtask/run"])?;
+    let unified_features =
+        resolved_features(&[&WHOLE_WORKSPACE[..], &["--features=quorumscope/extras,xtask/run"]].concat())?;
     let mut differences = Vec::new();
     for (package, features) in own_features.difference(&unified_features) {
         for (_, wanted_features) in unified_features.iter().filter(|(other, _)| other == package) {
@@ -42,6 +48,14 @@ pub fn check() -> Result<()> {
         "add the missing features to xtask/features/Cargo.toml:\n{}",
         differences.join("\n")
     );
+    Ok(())
+}
+
+fn check_extras_are_optional() -> Result<()> {
+    let extras_dir = format!("({}/", paths::root().join("extras").display());
+    for (package, _) in resolved_features(&["--target=all"])? {
+        ensure!(!package.contains(&extras_dir), "a default member depends on {package}; `cargo tree -i` shows which");
+    }
     Ok(())
 }
 

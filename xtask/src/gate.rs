@@ -1,20 +1,14 @@
-//! The tiers of tests.
+//! The steps of `./test all`, `./test extras` and `./test nightly`.
 //!
-//! `./test` runs the steps in [`QUICK_STEPS`]. `./test all` runs the full suite, and `./test long` repeats the long
-//! sweeps with all their seeds. Each step is a process, so that it has its own log and CPU time. If a step fails, the others
-//! still run.
+//! Each step is a process, so that it has its own log and CPU time. If a step fails, the others still run. A plain `./test`
+//! needs none of this: it runs `cargo test`.
 
-mod long;
 mod native;
-mod quick;
 mod report;
 
-use crate::template::Targets;
-use crate::{
-    architecture, declarations, element, features, licences, package, page, paths, site, size, template, tools,
-};
+use crate::{declarations, element, features, licences, package, page, paths, site, size, template, tools};
 use anyhow::{Context as _, Result};
-use native::{Group, Tier};
+use native::Packages;
 use report::StepResult;
 use rustix::process;
 use std::path::Path;
@@ -47,74 +41,68 @@ const fn step(name: &'static str, lane: Lane, description: &'static str, check: 
     Step { name, lane, description, check }
 }
 
-const STEPS: &[Step] = &[
-    step("architecture", Lane::Native, "the dependency rules are met", architecture::check),
-    step("features", Lane::Native, "native builds share one feature set", features::check),
+/// The gate.
+const ALL: &[Step] = &[
+    step("features", Lane::Native, "the extras are optional, and builds share their features", features::check),
     step("licences", Lane::Native, "every dependency's licence is allowed", licences::check),
-    step("format", Lane::Wasm, "the code is formatted", check_format),
-    step("quick", Lane::Native, "native tests pass with short sweeps", native::run_quick_tier),
-    step("build", Lane::Native, "the native tests build", native::build_full_tier),
+    step("build", Lane::Native, "the native tests build", native::build_tests),
     step("doctests", Lane::Native, "the examples in the API documentation work", native::run_doctests),
     step("clippy", Lane::Native, "clippy passes for the native target", clippy),
-    step("docs", Lane::Native, "the documentation builds without warnings", check_docs),
+    step("docs", Lane::Native, "the API documentation builds without warnings", check_docs),
+    step("format", Lane::Wasm, "the code is formatted", check_format),
     step("page", Lane::Wasm, "the page builds within its size budget", check_page_size),
     step("package", Lane::Wasm, "the npm package builds and works in Node", package::test),
     step("js", Lane::Wasm, "the JavaScript passes Biome and tsc", check_javascript),
-    step("wasm-node", Lane::Background, "the wasm tests pass in Node", test_wasm_in_node),
     step("simulation", Lane::Background, "the native tests in virtual time pass", || {
-        native::run_group(Group::Simulated)
+        native::run_tests("simulation", Packages::Default)
     }),
-    step("long", Lane::Background, "the long sweeps pass with all seeds", native::run_long_sweeps),
+    step("wasm-node", Lane::Background, "the wasm tests pass in Node", test_wasm_in_node),
+    step("template", Lane::Background, "a copy of the template passes in Node, and finds bugs", template::test_in_node),
     step("clippy-wasm", Lane::Background, "clippy passes for wasm", clippy_wasm),
-    step("nodes", Lane::RealTime, "nodes, relays and the command line work", || native::run_group(Group::RealTime)),
+    step("nodes", Lane::RealTime, "nodes, relays and the command line work", test_nodes),
     step("browser", Lane::RealTime, "the main page works in Chromium", test_page),
-    step("element", Lane::RealTime, "figures, log analysis and the map work in Chromium", test_element),
+    step("element", Lane::RealTime, "figures work in Chromium", test_element),
     step("tabs", Lane::RealTime, "browser tabs work as nodes in Chromium and Firefox", test_tabs),
     step("site", Lane::RealTime, "the documentation site and its examples work", test_site),
     step("run", Lane::RealTime, "./run switches servers, resumes and reports failures", test_run_script),
     step("wasm-browser", Lane::RealTime, "the wasm tests pass in headless Chromium", test_wasm_in_browser),
-    step("template", Lane::RealTime, "a copy of the template crate passes, and finds planted bugs", || {
-        template::test(Targets::Wasm)
-    }),
-    step("template-all", Lane::RealTime, "that copy also passes natively", || template::test(Targets::All)),
+    step("template-browser", Lane::RealTime, "the template passes in headless Chromium", template::test_in_browser),
 ];
 
-/// The steps of the quick tier.
-const QUICK_STEPS: [&str; 3] = ["architecture", "format", "quick"];
+/// The extras' tests for which the gate has no time.
+const EXTRAS: &[Step] = &[
+    step("extras-native", Lane::RealTime, "the extras' native tests pass", test_extras),
+    step("extras-browser", Lane::RealTime, "the log viewer and the map work in Chromium", test_extra_pages),
+    step("extras-wasm", Lane::RealTime, "the federation gives the same runs in wasm", test_federation_in_wasm),
+    step("extras-bench", Lane::RealTime, "the benchmarks pass clippy and their tests", test_benchmarks),
+];
 
-/// The steps that `all` omits, because other steps run the same tests.
-const REDUNDANT_STEPS: [&str; 3] = ["quick", "long", "template-all"];
+/// Checks that take many minutes.
+const NIGHTLY: &[Step] = &[
+    step("nightly-native", Lane::RealTime, "the tests in the modules `nightly` pass", || {
+        native::build_executables()?;
+        native::run_tests("nightly", Packages::All)
+    }),
+    step("template-native", Lane::RealTime, "the template passes natively", template::test_natively),
+];
 
-/// The steps that `all` omits, because each compiles the simulator once more. The workflow runs them in a parallel job.
-const SEPARATE_STEPS: [&str; 6] = ["clippy", "docs", "clippy-wasm", "wasm-node", "wasm-browser", "template"];
+const SUITES: [(&str, &[Step]); 3] = [("all", ALL), ("extras", EXTRAS), ("nightly", NIGHTLY)];
 
-/// Runs the quick tier, `all`, or the named steps, and prints the failures and the time of each step.
-///
-/// `[all] -p CRATE [FILTER]` tests one crate instead.
-pub fn run(arguments: &[String]) -> Result<ExitCode> {
-    match arguments {
-        [flag, rest @ ..] if flag == "-p" => native::test_one_crate(Tier::Quick, rest)?,
-        [all, flag, rest @ ..] if all == "all" && flag == "-p" => native::test_one_crate(Tier::Full, rest)?,
-        names => return run_steps(names),
+/// Runs the named suites and steps, and prints the failures and the time of each step.
+pub fn run(names: &[String]) -> Result<ExitCode> {
+    let mut steps = Vec::new();
+    for name in names {
+        match SUITES.iter().find(|(suite, _)| suite == name) {
+            Some((_, suite)) => steps.extend(*suite),
+            None => steps.push(find_step(name)?),
+        }
     }
-    Ok(ExitCode::SUCCESS)
-}
-
-fn run_steps(names: &[String]) -> Result<ExitCode> {
-    for name in names.iter().filter(|name| *name != "all") {
-        find_step(name)?;
-    }
-    let is_in_all = |step: &Step| !REDUNDANT_STEPS.contains(&step.name) && !SEPARATE_STEPS.contains(&step.name);
-    let is_chosen = |step: &Step| match names {
-        [] => QUICK_STEPS.contains(&step.name),
-        _ => names.iter().any(|name| name == step.name || (name == "all" && is_in_all(step))),
-    };
     let program = env::current_exe()?;
     let log_dir = paths::target().join("test-logs");
     fs::create_dir_all(&log_dir)?;
     let run_lane = |lane| -> Result<Vec<StepResult>> {
         let mut results = Vec::new();
-        for step in STEPS.iter().filter(|step| step.lane == lane && is_chosen(step)) {
+        for step in steps.iter().filter(|step| step.lane == lane) {
             println!("\n== {}: {}", step.name, step.description);
             results.push(report::run_and_record(
                 step.name,
@@ -136,19 +124,6 @@ fn run_steps(names: &[String]) -> Result<ExitCode> {
         Ok(results)
     })?;
     println!("{}", report::summary(&results, start.elapsed()));
-    if names.is_empty() {
-        let skipped_steps: Vec<_> = STEPS
-            .iter()
-            .filter(|step| !is_chosen(step) && !REDUNDANT_STEPS.contains(&step.name))
-            .map(|step| step.name)
-            .collect();
-        println!("\nThis was the quick tier. Skipped steps: {}.", skipped_steps.join(", "));
-        println!("`./test all` runs all but the lints and wasm-pack's tests, and `./test STEP` runs one.");
-        println!("\n{}", report::test_totals(&results));
-    } else if names == ["all"] {
-        println!("\nThe long sweeps ran a part of their seeds. `./test long` runs all of them.");
-        println!("The lints and wasm-pack's tests did not run. `./test {}` runs them.", SEPARATE_STEPS.join(" "));
-    }
     let have_all_passed = results.iter().all(|result| result.has_passed);
     Ok(if have_all_passed { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
@@ -188,14 +163,19 @@ fn lower_priority() -> Result<()> {
 }
 
 fn find_step(name: &str) -> Result<&'static Step> {
-    STEPS.iter().find(|step| step.name == name).with_context(|| {
-        let step_names: Vec<_> = STEPS.iter().map(|step| step.name).collect();
-        format!("unknown step `{name}`; use `-p CRATE`, `all`, or any of {}", step_names.join(", "))
+    let steps = SUITES.iter().flat_map(|(_, steps)| *steps);
+    steps.clone().find(|step| step.name == name).with_context(|| {
+        let step_names: Vec<_> = steps.map(|step| step.name).collect();
+        format!(
+            "unknown step `{name}`; use all, extras, nightly, or any of {}. `cargo test -p CRATE` tests one crate",
+            step_names.join(", ")
+        )
     })
 }
 
 fn check_format() -> Result<()> {
     paths::run(&mut paths::cargo(&["fmt", "--all", "--check"]))?;
+    paths::run(&mut paths::cargo_in_benchmarks(&["fmt", "--check"]))?;
     paths::run(&mut paths::cargo(&["fmt", "--manifest-path=template/Cargo.toml", "--check"]))
 }
 
@@ -212,17 +192,20 @@ fn check_javascript() -> Result<()> {
     lint.and(types)
 }
 
-/// The packages that clippy and rustdoc check. The wasm tools would add about 200 crates for one short file.
-///
-/// With the profile of the tests, they reuse its procedural macros and C libraries.
-const LINT_ARGUMENTS: [&str; 4] =
-    ["--workspace", "--exclude=wasm-tools", "--features=xtask/bindgen,xtask/run", "--profile=sweep"];
+/// The options of clippy and rustdoc. With the profile of the tests, they reuse its procedural macros and C libraries.
+const LINT_OPTIONS: [&str; 3] =
+    ["--locked", "--profile=sweep", "--features=quorumscope/extras,xtask/bindgen,xtask/run"];
 
+const DENY_WARNINGS: [&str; 3] = ["--", "-D", "warnings"];
+
+/// Lints all code with all features, and then the executable and the library without their optional features.
 fn clippy() -> Result<()> {
-    let mut command = paths::cargo(&["clippy", "--locked", "--all-targets"]);
-    paths::run(command.args(LINT_ARGUMENTS).args(["--", "-D", "warnings"]))?;
-    let mut command = paths::cargo(&["clippy", "--locked", "--profile=sweep"]);
-    paths::run(command.args(features::MINIMAL_LIBRARY).args(["--", "-D", "warnings"]))
+    let mut command = paths::cargo(&["clippy", "--all-targets"]);
+    paths::run(command.args(LINT_OPTIONS).args(features::WHOLE_WORKSPACE).args(DENY_WARNINGS))?;
+    for selection in [&["--bin=quorumscope"][..], &features::MINIMAL_LIBRARY] {
+        paths::run(paths::cargo(&["clippy", "--locked", "--profile=sweep"]).args(selection).args(DENY_WARNINGS))?;
+    }
+    Ok(())
 }
 
 fn clippy_wasm() -> Result<()> {
@@ -238,12 +221,13 @@ fn clippy_wasm() -> Result<()> {
         "quorumscope-federation-lab",
     ];
     let mut command = paths::cargo(&["clippy", "--locked", "--target", "wasm32-unknown-unknown"]);
-    command.args(crates.iter().flat_map(|name| ["-p", name])).args(["--", "-D", "warnings"]);
+    command.args(crates.iter().flat_map(|name| ["-p", name])).args(DENY_WARNINGS);
     paths::run(&mut command)
 }
 
 fn check_docs() -> Result<()> {
-    paths::run(paths::cargo(&["doc", "--locked", "--no-deps"]).args(LINT_ARGUMENTS).env("RUSTDOCFLAGS", "-D warnings"))
+    let mut command = paths::cargo(&["doc", "--no-deps"]);
+    paths::run(command.args(LINT_OPTIONS).args(features::WHOLE_WORKSPACE).env("RUSTDOCFLAGS", "-D warnings"))
 }
 
 fn check_page_size() -> Result<()> {
@@ -251,12 +235,21 @@ fn check_page_size() -> Result<()> {
     size::test()
 }
 
+fn test_nodes() -> Result<()> {
+    native::build_executables()?;
+    build_missing_package()?;
+    tools::install_npm_packages()?;
+    native::run_tests("nodes", Packages::Default)
+}
+
 /// Runs `tests/page`. If the environment names a page or an executable, that one is not built.
 fn test_page() -> Result<()> {
     let mut command = tools::playwright("page")?;
-    for (variable, executable) in [("QUORUMSCOPE_BIN", Tier::Full.binary()), ("QUORUMSCOPE_BANK", Tier::Full.bank())] {
+    for (variable, executable) in
+        [("QUORUMSCOPE_BIN", native::executable()), ("QUORUMSCOPE_BANK", native::bank_example())]
+    {
         if env::var_os(variable).is_none() {
-            Tier::Full.build_binaries()?;
+            native::build_executables()?;
             command.env(variable, executable);
         }
     }
@@ -267,8 +260,8 @@ fn test_page() -> Result<()> {
 }
 
 fn test_element() -> Result<()> {
-    Tier::Full.build_binaries()?;
-    element::test(&Tier::Full.binary())
+    native::build_executables()?;
+    element::test(&native::executable())
 }
 
 /// `tests/tabs` drives real browsers against the program and the page.
@@ -276,17 +269,17 @@ fn test_tabs() -> Result<()> {
     build_missing_artifacts()?;
     tools::install_npm_packages_in("tests/tabs")?;
     let mut command = tools::playwright("tabs")?;
-    paths::run(command.env("QUORUMSCOPE_BIN", Tier::Full.binary()))
+    paths::run(command.env("QUORUMSCOPE_BIN", native::executable()))
 }
 
 fn test_site() -> Result<()> {
     build_missing_artifacts()?;
-    site::test(&Tier::Full.binary())
+    site::test(&native::executable())
 }
 
 /// Builds the executables, the page and the package for a step that runs alone.
 fn build_missing_artifacts() -> Result<()> {
-    Tier::Full.build_binaries()?;
+    native::build_executables()?;
     build_missing_page()?;
     build_missing_package()
 }
@@ -311,7 +304,7 @@ fn build_missing_package() -> Result<()> {
 fn test_run_script() -> Result<()> {
     build_missing_artifacts()?;
     let mut command = tools::playwright("run")?;
-    command.env("XTASK", env::current_exe()?).env("QUORUMSCOPE_BIN", Tier::Full.binary());
+    command.env("XTASK", env::current_exe()?).env("QUORUMSCOPE_BIN", native::executable());
     paths::run(command.env("QUORUMSCOPE_MODULES", paths::target().join("wasm32-unknown-unknown/wasm-page")))
 }
 
@@ -329,4 +322,25 @@ fn run_wasm_pack(required_program: &str, command_line: &str) -> Result<()> {
     let mut command = Command::new("wasm-pack");
     command.envs(tools::wasm_pack_environment()?).current_dir(paths::root());
     paths::run(command.args(["test", "--mode", "no-install"]).args(command_line.split(' ').skip(2)).arg("--locked"))
+}
+
+fn test_extras() -> Result<()> {
+    native::build_executables()?;
+    native::run_tests("extras", Packages::Extras)
+}
+
+fn test_extra_pages() -> Result<()> {
+    native::build_executables()?;
+    build_missing_page()?;
+    paths::run(tools::playwright("extras")?.env("QUORUMSCOPE_BIN", native::executable()))
+}
+
+fn test_federation_in_wasm() -> Result<()> {
+    run_wasm_pack("chromedriver", "wasm-pack test --headless --chrome extras/federation/lab --profile dev")
+}
+
+fn test_benchmarks() -> Result<()> {
+    let cargo = |subcommand| paths::cargo_in_benchmarks(&[subcommand, "--locked"]);
+    paths::run(cargo("clippy").arg("--all-targets").args(DENY_WARNINGS))?;
+    paths::run(&mut cargo("test"))
 }

@@ -3,9 +3,7 @@
 //! `cargo xtask page` builds the page, `./run` serves it with live nodes, and `./test` runs the tests. Read next:
 //! `gate.rs` for the test steps, `page.rs` for the web assets.
 
-mod architecture;
 mod bindgen;
-mod cycles;
 mod declarations;
 mod dist;
 mod element;
@@ -16,8 +14,6 @@ mod handlers;
 mod install;
 mod licences;
 mod load;
-#[path = "../../extras/bench/src/median.rs"]
-mod median;
 mod native;
 mod package;
 mod page;
@@ -158,9 +154,10 @@ enum Task {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         serve: Vec<OsString>,
     },
-    /// Run the quick tier of tests, `all` tests, or the named steps
+    /// Run suites of tests, or single steps
     Test {
-        /// `all`, or the steps to run (default: the quick tier)
+        /// `all`, `extras`, `nightly`, or the name of a step
+        #[arg(required = true)]
         steps: Vec<String>,
     },
     /// Run one step of `test` in this process

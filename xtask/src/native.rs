@@ -36,7 +36,7 @@ impl Faults {
         };
         let mut test =
             paths::cargo(&["test", "--locked", "-p", "quorumscope-tests", "-p", features::PACKAGE, "--test", "all"]);
-        test.args(["--", "--ignored", "--nocapture", "faults::clusters_survive_fault_matrix"]);
+        test.args(["--", "--ignored", "--nocapture", "faults::nightly::clusters_survive_fault_matrix"]);
         let selection = [("FAULTS_ROWS", self.rows), ("FAULTS_COLUMNS", self.columns), ("FAULTS_SIZES", self.sizes)];
         test.envs(selection.map(|(variable, words)| (variable, words.unwrap_or_default())));
         paths::run(test.env("QUORUMSCOPE_BIN", binary).env("BLESS", "1"))

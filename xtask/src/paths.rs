@@ -92,6 +92,13 @@ pub fn cargo(arguments: &[&str]) -> Command {
     command
 }
 
+/// Like [`cargo`], in the workspace of the benchmarks. It builds into the same target directory.
+pub fn cargo_in_benchmarks(arguments: &[&str]) -> Command {
+    let mut command = cargo(arguments);
+    command.current_dir(root().join("extras/bench")).env("CARGO_TARGET_DIR", target());
+    command
+}
+
 /// Waits until no other thread or process holds the lock `name`. Dropping the file releases the lock.
 pub fn lock(name: &str) -> Result<fs::File> {
     fs::create_dir_all(target())?;

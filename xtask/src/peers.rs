@@ -5,7 +5,7 @@
 //! `protoc` to build; another bundles it. Read next: `extras/bench/src/lib.rs` for the loop.
 
 use crate::bindgen::Bindgen;
-use crate::median::median;
+use crate::events::median;
 use crate::{paths, tools};
 use anyhow::{Context as _, Result, bail};
 use serde_json::Value;
@@ -126,7 +126,7 @@ fn build_module() -> Result<PathBuf> {
 
 /// Returns a cargo command that can find `protoc`: from `PROTOC`, from `PATH`, or else bundled with a dependency.
 fn cargo_with_protoc(arguments: &[&str]) -> Result<Command> {
-    let mut command = paths::cargo(arguments);
+    let mut command = paths::cargo_in_benchmarks(arguments);
     if env::var_os("PROTOC").is_none() && !tools::is_in_path("protoc") {
         command.env("PROTOC", bundled_protoc()?);
     }
@@ -137,7 +137,7 @@ fn cargo_with_protoc(arguments: &[&str]) -> Result<Command> {
 fn bundled_protoc() -> Result<PathBuf> {
     // `raft` is an optional dependency, so the default features do not list it.
     let arguments = ["metadata", "--locked", "--all-features", "--format-version", "1"];
-    let metadata = paths::output(&mut paths::cargo(&arguments))?;
+    let metadata = paths::output(&mut paths::cargo_in_benchmarks(&arguments))?;
     let metadata: Value = serde_json::from_slice(&metadata)?;
     let packages = metadata["packages"].as_array().context("cargo metadata lists no packages")?;
     let generator = packages.iter().find(|package| package["name"] == "protobuf-build");

@@ -7,50 +7,76 @@ use crate::{paths, tools};
 use anyhow::{Context as _, Result, bail, ensure};
 use std::ffi::OsString;
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
+use tempfile::TempDir;
 
 const GUIDE: &str = "docs/how-to/headless.md";
 
-/// The commands of the guide that a run follows. Each target compiles the simulator once more.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Targets {
-    /// The commands that use wasm-pack.
-    Wasm,
-    /// These, and `cargo test`.
-    All,
-}
-
-/// Follows the guide: copies the template, runs its tests, and plants bugs that the tests must report.
-pub fn test(targets: Targets) -> Result<()> {
+/// Runs the copy's tests in Node, and then plants bugs that they must report as the guide shows.
+pub fn test_in_node() -> Result<()> {
     tools::require("node")?;
-    tools::require("chromedriver")?;
-    let guide = fs::read_to_string(paths::root().join(GUIDE))?;
-    let [setup, test_commands, failure_report] = code_blocks(&guide)[..] else {
-        bail!("{GUIDE} must have three code blocks: the setup, the test commands and a failure report");
-    };
+    let copy = TemplateCopy::new()?;
+    copy.passes("wasm-pack test --node")?;
+    check_versions(&copy.dir)?;
 
-    let shell = Shell::new()?;
-    let parent = tempfile::tempdir()?;
-    let copy_dir = parent.path().join("my-cluster");
-    shell.run(parent.path(), setup, Outcome::Success)?;
-    for command in test_commands.lines() {
-        if targets == Targets::Wasm && !command.starts_with("wasm-pack") {
-            continue;
-        }
-        let output = shell.run(&copy_dir, command, Outcome::Success)?;
-        // The runner also succeeds if it skips all tests.
-        expect_text(&output, "test result: ok. 2 passed")?;
-    }
-    check_versions(&copy_dir)?;
-
-    plant_bug(&copy_dir.join("src/lib.rs"), "self.sold + count >", "self.sold >")?;
-    plant_bug(&copy_dir.join("tests/partition.toml"), "heal = true", "crash = \"leader\"")?;
-    let output = shell.run(&copy_dir, "wasm-pack test --node --test cluster", Outcome::Failure)?;
-    for text in failure_report.lines().chain(["running seed 0", "unmet expectation", "0 passed; 2 failed"]) {
+    plant_bug(&copy.dir.join("src/lib.rs"), "self.sold + count >", "self.sold >")?;
+    plant_bug(&copy.dir.join("tests/partition.toml"), "heal = true", "crash = \"leader\"")?;
+    let output = copy.shell.run(&copy.dir, "wasm-pack test --node --test cluster", Outcome::Failure)?;
+    for text in copy.failure_report.lines().chain(["running seed 0", "unmet expectation", "0 passed; 2 failed"]) {
         expect_text(&output, text)?;
     }
     Ok(())
+}
+
+/// Runs the copy's tests in Chromium.
+pub fn test_in_browser() -> Result<()> {
+    tools::require("chromedriver")?;
+    TemplateCopy::new()?.passes("wasm-pack test --headless --chrome")
+}
+
+/// Runs the copy's tests natively, which compiles the simulator once more.
+pub fn test_natively() -> Result<()> {
+    TemplateCopy::new()?.passes("cargo test")
+}
+
+/// A copy of the template, set up as the guide says.
+struct TemplateCopy {
+    shell: Shell,
+    dir: PathBuf,
+    /// The guide's code block with the commands that run the tests.
+    test_commands: String,
+    /// The guide's code block with the output of a failed test.
+    failure_report: String,
+    /// Deletes the copy when dropped.
+    _parent: TempDir,
+}
+
+impl TemplateCopy {
+    fn new() -> Result<Self> {
+        let guide = fs::read_to_string(paths::root().join(GUIDE))?;
+        let [setup, test_commands, failure_report] = code_blocks(&guide)[..] else {
+            bail!("{GUIDE} must have three code blocks: the setup, the test commands and a failure report");
+        };
+        let shell = Shell::new()?;
+        let parent = tempfile::tempdir()?;
+        shell.run(parent.path(), setup, Outcome::Success)?;
+        Ok(Self {
+            shell,
+            dir: parent.path().join("my-cluster"),
+            test_commands: test_commands.to_owned(),
+            failure_report: failure_report.to_owned(),
+            _parent: parent,
+        })
+    }
+
+    /// Fails unless the guide has `command`, and both tests pass with it.
+    fn passes(&self, command: &str) -> Result<()> {
+        ensure!(self.test_commands.lines().any(|line| line == command), "{GUIDE} does not have `{command}`");
+        let output = self.shell.run(&self.dir, command, Outcome::Success)?;
+        // The runner also succeeds if it skips all tests.
+        expect_text(&output, "test result: ok. 2 passed")
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

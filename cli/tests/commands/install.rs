@@ -44,7 +44,7 @@ fn help_examples_run_in_an_empty_directory() {
     assert_eq!(examples.len(), 3);
     for example in examples {
         let mut command = Command::new(env!("CARGO_BIN_EXE_quorumscope"));
-        command.args(example.replace("0..20", if sweep::is_full_tier() { "0..20" } else { "0..1" }).split(' '));
+        command.args(example.replace("0..20", if sweep::is_complete() { "0..20" } else { "0..1" }).split(' '));
         let output = command.current_dir(test_dir("help-examples")).output().expect("the binary starts");
         assert!(output.status.success(), "{example}: {}", lossy_text(&output.stderr));
     }

@@ -153,6 +153,7 @@ fn failed_expectation_exits_with_1() {
 
 /// Hundreds of concurrent writes of a few values allow more orders than the linearizability search can try.
 #[test]
+#[ignore = "slow without optimisation"]
 fn undecided_run_exits_with_4() {
     let mut rng = Rng::new(1, 1);
     let step = |time_ms: u32| {
@@ -409,7 +410,7 @@ fn explore_json_reports_success_and_coverage() {
         ("disk faults", 1),
         ("messages duplicated", 1),
     ] {
-        assert!(count(name) >= runs * min_per_run || !sweep::is_full_tier(), "{name}: {} in {runs} runs", count(name));
+        assert!(count(name) >= runs * min_per_run || !sweep::is_complete(), "{name}: {} in {runs} runs", count(name));
     }
 }
 

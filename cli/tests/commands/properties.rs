@@ -47,6 +47,7 @@ fn run_explains_rejected_bft_membership_changes() {
 
 /// With two Byzantine replicas among four, seed 64 of HotStuff violates only liveness.
 #[test]
+#[ignore = "slow without optimisation"]
 fn explore_targets_one_property_and_counts_others() {
     let byzantine_sweep =
         ["explore", "--protocol", "hotstuff", "--nodes", "4", "--faults", "byzantine", "--liars", "2"];
@@ -80,6 +81,7 @@ fn explore_targets_one_property_and_counts_others() {
 }
 
 #[test]
+#[ignore = "slow without optimisation"]
 fn keep_going_counts_violations_per_property() {
     let sweep = ["explore", "--protocol", "hotstuff", "--nodes", "4", "--faults", "byzantine", "--liars", "2"];
     let output = quorumscope(&[&sweep[..], &["--seeds", "0..8", "--keep-going", "--json"]].concat());
@@ -102,6 +104,7 @@ fn keep_going_counts_violations_per_property() {
 
 /// The tutorial's example makes two honest nodes decide different requests at the same index.
 #[test]
+#[ignore = "slow without optimisation"]
 fn documented_byzantine_example_violates_agreement() {
     let manual = include_str!("../../../docs/tutorials/command-line.md");
     let line = manual.lines().find(|line| line.contains("--liars 2")).expect("the example");

@@ -232,7 +232,7 @@ mod tests {
                 partial_runs += 1;
             }
         }
-        if crate::testing::sweep::is_full_tier() {
+        if crate::testing::sweep::is_complete() {
             assert!(complete_runs > 200 && partial_runs > 200, "{complete_runs} whole, {partial_runs} partial");
         }
     }

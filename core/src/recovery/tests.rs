@@ -80,7 +80,7 @@ fn last_index_matching_applied<P: EpochProtocol>(cluster: &Cluster<Epochs<P>>, s
 /// Returns how often it would have missed such an entry without that hard state.
 fn count_rescues_by_other_survivor<P: EpochProtocol>(salvage: Salvager<P::Hard>) -> u32 {
     let mut rescue_count = 0;
-    for seed in sweep::seeds(0..40) {
+    for seed in sweep::long::seeds(0..40) {
         let mut cluster = Cluster::<Epochs<P>>::new(4, seed);
         cluster.network.loss_ppm = 100_000;
         for number in 1..=60 {
@@ -116,7 +116,7 @@ fn count_rescues_by_other_survivor<P: EpochProtocol>(salvage: Salvager<P::Hard>)
 #[test]
 fn pbft_survivors_combine_their_batches() {
     let rescue_count = count_rescues_by_other_survivor::<pbft::Pbft<Switches>>(Salvage::from_pbft);
-    assert!(rescue_count > 0 || !sweep::is_full_tier());
+    assert!(rescue_count > 0 || !sweep::long::is_complete());
 }
 
 #[test]
@@ -127,7 +127,7 @@ fn hotstuff_survivors_combine_their_blocks() {
 #[test]
 fn hybrid_survivors_combine_their_links() {
     let rescue_count = count_rescues_by_other_survivor::<hybrid::Hybrid<Switches>>(Salvage::from_hybrid);
-    assert!(rescue_count > 0 || !sweep::is_full_tier());
+    assert!(rescue_count > 0 || !sweep::long::is_complete());
 }
 
 /// The old leader has missed the switch to PBFT. Its abandoned links give it the higher rank.

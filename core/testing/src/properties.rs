@@ -53,7 +53,7 @@ pub fn assert_survives_random_faults<S: TestProtocol>(
     required_events: &[&str],
 ) {
     let mut missing: BTreeSet<&str> =
-        if sweep::is_full_tier() { required_events.iter().copied().collect() } else { BTreeSet::new() };
+        if sweep::long::is_complete() { required_events.iter().copied().collect() } else { BTreeSet::new() };
     for mut cluster in costly_seeds(0..seed_count).map(start_cluster) {
         cluster.run_with_faults(rounds);
         if !missing.is_empty() {

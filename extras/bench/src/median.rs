@@ -1,4 +1,4 @@
-//! The median of samples. `xtask` includes this file too.
+//! The median of samples.
 
 /// Sorts the samples and returns the middle one, or the lower of the middle two. Without samples it returns NaN.
 pub fn median(samples: &mut [f64]) -> f64 {

@@ -191,14 +191,33 @@ async fn replaces_voter(protocol: ProtocolKind) {
     assert_eq!(cluster.change_voters(&[new_index], &[old_index]).await, Ok(()), "repeating a change is safe");
 }
 
+/// Defines a module for each function, with one test for each protocol. `#[ignore = "reason"]` applies to all five.
 macro_rules! under_each_protocol {
-    ($($test:ident),*) => {$(
+    (#[ignore = $reason:literal] $($test:ident),*) => {$(
         mod $test {
-            $crate::node::tests::under_each_protocol!(@ $test: raft Raft, paxos Paxos, pbft Pbft, hotstuff HotStuff, hybrid Hybrid);
+            $crate::node::tests::under_each_protocol!(@ $test:
+                #[ignore = $reason] raft Raft,
+                #[ignore = $reason] paxos Paxos,
+                #[ignore = $reason] pbft Pbft,
+                #[ignore = $reason] hotstuff HotStuff,
+                #[ignore = $reason] hybrid Hybrid
+            );
         }
     )*};
-    (@ $test:ident: $($name:ident $protocol:ident),*) => {$(
+    ($($test:ident),*) => {$(
+        mod $test {
+            $crate::node::tests::under_each_protocol!(@ $test:
+                raft Raft,
+                paxos Paxos,
+                pbft Pbft,
+                #[ignore = "slow without optimisation"] hotstuff HotStuff,
+                #[ignore = "slow without optimisation"] hybrid Hybrid
+            );
+        }
+    )*};
+    (@ $test:ident: $($(#[$attribute:meta])* $name:ident $protocol:ident),*) => {$(
         #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+        $(#[$attribute])*
         async fn $name() {
             let limit = std::time::Duration::from_secs(300);
             tokio::time::timeout(limit, super::$test(crate::ProtocolKind::$protocol)).await.expect("the test ends");
@@ -266,6 +285,7 @@ async fn subscription_continues_from_state_and_ends_at_shutdown() {
 
 /// HotStuff knows a leader in every view, so only the missing reports reveal that the node is alone.
 #[tokio::test]
+#[ignore = "slow without optimisation"]
 async fn subscription_reports_stall_and_continues() {
     let check_stall = async |protocol| {
         let mut cluster = start_bank_cluster(protocol).await;

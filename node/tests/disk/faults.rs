@@ -76,6 +76,7 @@ async fn start_with_lagging_node(protocol: ProtocolKind) -> Cluster {
 }
 
 #[tokio::test]
+#[ignore = "waits for timeouts or restarts"]
 async fn restart_repeats_only_unsynced_batches() {
     for (protocol, nodes) in [(Raft, &[0][..]), (Raft, &[0, 1, 2]), (Paxos, &[0, 1, 2])] {
         let mut cluster = start_cluster(protocol, nodes.len() as u16).await;
@@ -104,6 +105,7 @@ async fn restart_repeats_only_unsynced_batches() {
 
 /// The leader commits a command but never responds. The proposer's retry reaches a node that has restarted since.
 #[tokio::test]
+#[ignore = "waits for timeouts or restarts"]
 async fn retry_after_restart_is_applied_once() {
     for protocol in [Raft, Paxos] {
         let mut cluster = start_cluster(protocol, 3).await;
@@ -127,6 +129,7 @@ async fn retry_after_restart_is_applied_once() {
 }
 
 #[tokio::test]
+#[ignore = "waits for timeouts or restarts"]
 async fn error_stops_node_and_loses_nothing() {
     let mut cluster = start_cluster(Raft, 1).await;
     let disk = SimDisk::of_node(cluster.config(0));
@@ -151,6 +154,7 @@ async fn error_stops_node_and_loses_nothing() {
 }
 
 #[tokio::test]
+#[ignore = "waits for timeouts or restarts"]
 async fn wrong_database_is_rejected() {
     let foreign_cluster = start_cluster(Raft, 1).await;
     append_rows(foreign_cluster.node(0), 0..1).await;
@@ -194,6 +198,7 @@ async fn wrong_database_is_rejected() {
 
 /// The logs are compacted several times during both the export and the installation.
 #[tokio::test]
+#[ignore = "waits for timeouts or restarts"]
 async fn slow_transfer_needs_one_export() {
     for protocol in [Raft, Paxos] {
         let mut cluster = start_with_lagging_node(protocol).await;
@@ -227,6 +232,7 @@ async fn slow_transfer_needs_one_export() {
 }
 
 #[tokio::test]
+#[ignore = "waits for timeouts or restarts"]
 async fn interrupted_installation_is_repeated_without_peers() {
     for (protocol, method) in [(Raft, "install"), (Paxos, "sync")] {
         let mut cluster = start_with_lagging_node(protocol).await;
@@ -250,6 +256,7 @@ async fn interrupted_installation_is_repeated_without_peers() {
 
 /// The restarted node can neither commit nor have its state confirmed until the lagging one has that state.
 #[tokio::test]
+#[ignore = "waits for timeouts or restarts"]
 async fn lagging_node_completes_quorum() {
     for protocol in [Raft, Paxos] {
         let mut cluster = start_with_lagging_node(protocol).await;
@@ -263,6 +270,7 @@ async fn lagging_node_completes_quorum() {
 }
 
 #[tokio::test]
+#[ignore = "waits for timeouts or restarts"]
 async fn edited_database_is_detected() {
     let mut cluster = start_cluster(Paxos, 3).await;
     assert_rows(&cluster, 0).await;
@@ -277,6 +285,7 @@ async fn edited_database_is_detected() {
 
 /// A single node has only its own earlier results to compare with.
 #[tokio::test]
+#[ignore = "waits for timeouts or restarts"]
 async fn differing_replay_stops_every_start() {
     let mut cluster = start_cluster(Raft, 1).await;
     append_and_compact(&cluster, 0, &[0]).await;
@@ -291,6 +300,7 @@ async fn differing_replay_stops_every_start() {
 }
 
 #[tokio::test]
+#[ignore = "waits for timeouts or restarts"]
 async fn upgrade_migrates_once_and_rejects_old_binary() {
     let mut cluster = start_cluster(Raft, 1).await;
     append_rows(cluster.node(0), 1..2).await;
@@ -308,6 +318,7 @@ async fn upgrade_migrates_once_and_rejects_old_binary() {
 }
 
 #[tokio::test]
+#[ignore = "waits for timeouts or restarts"]
 async fn failed_migration_keeps_old_version() {
     for (protocol, method) in [(Raft, "migrate"), (Paxos, "migrate with a panic"), (Raft, "expire")] {
         let mut cluster = start_cluster(protocol, 3).await;
@@ -332,6 +343,7 @@ async fn failed_migration_keeps_old_version() {
 
 /// A rehearsal never commits, so it misses this error. The guide names the remedy.
 #[tokio::test]
+#[ignore = "waits for timeouts or restarts"]
 async fn corrected_migration_recovers_from_failed_commit() {
     let mut cluster = start_cluster(Raft, 1).await;
     append_rows(cluster.node(0), 1..2).await;
@@ -347,6 +359,7 @@ async fn corrected_migration_recovers_from_failed_commit() {
 }
 
 #[tokio::test]
+#[ignore = "waits for timeouts or restarts"]
 async fn backup_and_survivor_restore_all_rows() {
     let dir = tempfile::tempdir().unwrap();
     let backup = dir.path().join("backup");
@@ -375,6 +388,7 @@ async fn backup_and_survivor_restore_all_rows() {
 }
 
 #[tokio::test]
+#[ignore = "waits for timeouts or restarts"]
 async fn failed_restore_is_repeated() {
     let dir = tempfile::tempdir().unwrap();
     let backup = dir.path().join("backup");
@@ -405,6 +419,7 @@ async fn failed_restore_is_repeated() {
 }
 
 #[tokio::test]
+#[ignore = "waits for timeouts or restarts"]
 async fn failed_export_keeps_sender_running() {
     for (protocol, method) in [(Raft, "export"), (Paxos, "snapshot")] {
         let mut cluster = start_with_lagging_node(protocol).await;
@@ -428,6 +443,7 @@ async fn failed_export_keeps_sender_running() {
 }
 
 #[tokio::test]
+#[ignore = "waits for timeouts or restarts"]
 async fn byzantine_protocols_are_rejected() {
     for protocol in [Pbft, HotStuff, Hybrid] {
         assert_mentions(Cluster::start(protocol, 4, ledger).await.unwrap_err(), "use Raft or Paxos");

@@ -162,10 +162,11 @@ impl Classroom {
 
 /// The checkers pass in a thousand simulated classes, and commits resume when the sleeping voters wake up.
 #[test]
+#[ignore = "slow without optimisation"]
 fn simulated_classrooms_stay_safe_and_recover() {
     let mut swaps = 0;
     let mut outages = 0;
-    for seed in crate::sweep::seeds(0..1_000) {
+    for seed in crate::sweep::long::seeds(0..1_000) {
         let mut classroom = Classroom::new(seed);
         for _ in 0..2 {
             for _ in 0..100 {

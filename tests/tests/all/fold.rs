@@ -16,6 +16,7 @@ use crate::heavy::{SWEEPS, Sweep};
 
 /// Compares the view with the world after every event of the heavy seeds.
 #[test]
+#[ignore = "slow without optimisation"]
 fn folded_records_match_simulator_state() {
     for sweep in &SWEEPS {
         // Every second seed runs on a separate thread, because the gate waits for this test.
@@ -27,7 +28,7 @@ fn folded_records_match_simulator_state() {
         coverage.add(&odd_stats.coverage);
         println!("{}: {} views compared", sweep.protocol.name(), even_stats.views_compared + odd_stats.views_compared);
         // A few seeds cannot cover every fault.
-        let has_few_seeds = sweep.folded_seeds < 100 || !crate::sweep::is_full_tier();
+        let has_few_seeds = sweep.folded_seeds < 100 || !crate::sweep::long::is_complete();
         let required_faults = if has_few_seeds { Vec::new() } else { Profile::Heavy.required_counters(sweep.protocol) };
         let missing_faults: Vec<_> =
             coverage.iter().filter(|(name, count)| required_faults.contains(name) && *count == 0).collect();
@@ -43,7 +44,7 @@ struct FoldStats {
 
 fn compare_seeds_with_parity(sweep: &Sweep, parity: u64) -> FoldStats {
     let mut stats = FoldStats::default();
-    for seed in crate::sweep::seeds(0..sweep.folded_seeds).filter(|seed| seed % 2 == parity) {
+    for seed in crate::sweep::long::seeds(0..sweep.folded_seeds).filter(|seed| seed % 2 == parity) {
         let mut run = sweep.start_run(seed, Scheme::Cheap);
         let mut view = View::default();
         loop {

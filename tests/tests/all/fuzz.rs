@@ -16,7 +16,7 @@ fn random_bytes(rng: &mut Rng, max_length: u64) -> Vec<u8> {
 
 #[test]
 fn random_bytes_round_trip_or_fail_to_decode() {
-    for seed in sweep::seeds(0..100_000) {
+    for seed in sweep::long::seeds(0..100_000) {
         let mut rng = Rng::new(seed, 11);
         let mut bytes = random_bytes(&mut rng, 64);
 
@@ -38,7 +38,7 @@ fn random_bytes_round_trip_or_fail_to_decode() {
 fn random_inputs_cause_no_panic_or_unbounded_growth() {
     let mut input_count = 0;
     let mut halted_nodes = 0;
-    for seed in sweep::seeds(0..20_000) {
+    for seed in sweep::long::seeds(0..20_000) {
         let bytes = random_bytes(&mut Rng::new(seed, 12), 4_096);
         let entry_points::FuzzOutcome { steps, has_halted } = entry_points::fuzz_node(&bytes);
         input_count += u64::from(steps);
@@ -47,5 +47,5 @@ fn random_inputs_cause_no_panic_or_unbounded_growth() {
         }
     }
     let has_coverage = input_count > 500_000 && halted_nodes < 19_000;
-    assert!(has_coverage || !sweep::is_full_tier(), "{input_count} inputs, {halted_nodes} of 20000 nodes halted");
+    assert!(has_coverage || !sweep::long::is_complete(), "{input_count} inputs, {halted_nodes} of 20000 nodes halted");
 }

@@ -35,10 +35,10 @@ impl Sweep {
         Run::new(&scenario).expect("generated scenarios can run")
     }
 
-    /// The seed and signature scheme of each golden run. The quick tier uses the first 8 seeds, with cheap signatures.
+    /// The seed and signature scheme of each golden run. A shortened sweep uses the first 8 seeds, with cheap signatures.
     pub fn golden_runs(&self) -> impl Iterator<Item = (u64, Scheme)> {
         let (seeds, real_signature_seeds) =
-            if crate::sweep::is_full_tier() { (self.seeds, self.real_signature_seeds) } else { (8, 0) };
+            if crate::sweep::is_complete() { (self.seeds, self.real_signature_seeds) } else { (8, 0) };
         let cheap_runs = (0..seeds).map(|seed| (seed, Scheme::Cheap));
         cheap_runs.chain((0..real_signature_seeds).map(|seed| (seed, Scheme::Real)))
     }

@@ -1,7 +1,7 @@
 //! Checks that a run is the same natively, under Node and in Chromium.
 //!
 //! `golden/digests-<protocol>.txt` holds the digests of heavy seeds. A change of behaviour changes them. Review the
-//! change, then regenerate them with `BLESS=1 ./test all -p tests parity`.
+//! change, then regenerate them with `BLESS=1 cargo test --profile sweep heavy_runs -- --ignored`.
 
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
@@ -35,14 +35,15 @@ fn compute_digest_lines(sweep: &Sweep, recording: bool) -> String {
 }
 
 #[test]
+#[ignore = "slow without optimisation"]
 fn heavy_runs_match_digests_with_and_without_recording() {
     for sweep in SWEEPS.iter().step_by(sweep::stride()) {
         let unrecorded_lines = compute_digest_lines(sweep, false);
         assert!(
-            !sweep::is_full_tier() || unrecorded_lines == compute_digest_lines(sweep, true),
+            !sweep::is_complete() || unrecorded_lines == compute_digest_lines(sweep, true),
             "recording must not change a run"
         );
-        if sweep::is_full_tier() && std::env::var_os("BLESS").is_some() {
+        if sweep::is_complete() && std::env::var_os("BLESS").is_some() {
             std::fs::write(golden_file(sweep), &unrecorded_lines).expect("the golden directory is writable");
         }
 
@@ -50,8 +51,8 @@ fn heavy_runs_match_digests_with_and_without_recording() {
         let changed_lines: Vec<_> =
             unrecorded_lines.lines().filter(|line| expected.lines().all(|golden_line| golden_line != *line)).collect();
         assert!(
-            changed_lines.is_empty() && (!sweep::is_full_tier() || expected == unrecorded_lines),
-            "{} digests changed, first {:?}; if that is meant: BLESS=1 ./test all -p tests parity",
+            changed_lines.is_empty() && (!sweep::is_complete() || expected == unrecorded_lines),
+            "{} digests changed, first {:?}; if that is meant: BLESS=1 cargo test --profile sweep heavy_runs -- --ignored",
             changed_lines.len(),
             changed_lines.first(),
         );
@@ -84,11 +85,13 @@ fn replay_in_package(platform: &str) {
 }
 
 #[test]
+#[ignore = "needs Node and the npm package"]
 fn npm_package_matches_golden_digests() {
     replay_in_package("node");
 }
 
 #[test]
+#[ignore = "needs Node and the npm package"]
 fn npm_package_matches_golden_digests_in_chromium() {
     replay_in_package("chromium");
 }

@@ -179,7 +179,7 @@ fn lie_shows_two_requests_at_any_moment() {
         }
     }
 
-    for (protocol, faults, delay_ms) in cases.into_iter().step_by(sweep::stride()) {
+    for (protocol, faults, delay_ms) in cases.into_iter().step_by(sweep::long::stride()) {
         let mut page = open_home_page(protocol);
         let case = format!("{} with {delay_ms} ms after each of {faults:?}", page.home().view.name);
         for fault in faults {

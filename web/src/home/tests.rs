@@ -191,6 +191,7 @@ fn minority_commits_nothing_and_narration_explains() {
 }
 
 #[test]
+#[ignore = "slow without optimisation"]
 fn old_run_is_replaced_with_its_faults() {
     for (protocol, fault) in
         [(RAFT, Fault::Toggle(NodeId(2))), (PAXOS, Fault::TogglePartition), (PBFT, Fault::AddByzantine)]

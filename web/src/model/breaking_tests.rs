@@ -205,6 +205,7 @@ fn playback_holds_at_each_caption_and_pauses_at_last() {
 }
 
 #[test]
+#[ignore = "slow without optimisation"]
 fn every_witness_plays_with_its_violation_pinned() {
     for rule in Rule::ALL {
         let stem = rule.name().replace("raft.", "").replace("session.", "").replace('.', "-");
@@ -213,7 +214,7 @@ fn every_witness_plays_with_its_violation_pinned() {
         assert_eq!(witness_url(rule), expected_url);
     }
 
-    for rule in Rule::ALL.into_iter().filter(|rule| witness_url(*rule).is_some()).step_by(sweep::stride()) {
+    for rule in Rule::ALL.into_iter().filter(|rule| witness_url(*rule).is_some()).step_by(sweep::long::stride()) {
         let mut page = open_with_rule_off(rule);
         run_search(&mut page, SearchAction::Witness(rule), SLOW_TIMERS);
         assert_eq!(assert_plays_pinned_violation(&mut page, rule).origin, PinOrigin::Witness { runs: 0 });
@@ -221,8 +222,9 @@ fn every_witness_plays_with_its_violation_pinned() {
 }
 
 #[test]
+#[ignore = "slow without optimisation"]
 fn search_finds_counterexample_or_reports_no_witness() {
-    let stride = if sweep::is_full_tier() { 1 } else { 59 };
+    let stride = if sweep::long::is_complete() { 1 } else { 59 };
     for rule in Rule::ALL.into_iter().step_by(stride) {
         let mut page = open_with_rule_off(rule);
         let messages = run_search(&mut page, SearchAction::Search, FAST_TIMERS);
@@ -237,6 +239,7 @@ fn search_finds_counterexample_or_reports_no_witness() {
 }
 
 #[test]
+#[ignore = "slow without optimisation"]
 fn search_reports_progress_and_pauses_at_last_caption() {
     let mut page = open_with_rule_off(Rule::UpToDateCheck);
     let original_scenario = page.model.run().scenario.clone();
@@ -315,6 +318,7 @@ fn rule_toggle_ends_witness_comparison() {
 }
 
 #[test]
+#[ignore = "slow without optimisation"]
 fn search_stops_on_cancel_or_rule_change() {
     for interruption in [
         Action::Search(SearchAction::Cancel),
@@ -335,6 +339,7 @@ fn search_stops_on_cancel_or_rule_change() {
 }
 
 #[test]
+#[ignore = "slow without optimisation"]
 fn search_with_all_rules_reports_no_violation() {
     let mut page = Page::with_first_scenario();
     let messages = run_search(&mut page, SearchAction::Find, FAST_TIMERS);

@@ -76,6 +76,7 @@ fn list_counts_only_seen_pages_and_correct_predictions() {
 
 /// A presenter remote is enough for all lessons, and each page stops at the same time as its check.
 #[test]
+#[ignore = "slow without optimisation"]
 fn forward_key_completes_all_lessons() {
     let mut page = Page::with_first_scenario();
     page.navigate("#learn");

@@ -96,6 +96,7 @@ fn undo_to_another_run_resets_ui_state() {
 }
 
 #[test]
+#[ignore = "slow without optimisation"]
 fn opening_past_the_end_clamps_cursor() {
     let toml = scenarios::by_id("leader-lost").expect("a built-in scenario").toml;
     let end = Micros::from(Scenario::from_toml(toml).expect("it is a scenario").until);
@@ -106,6 +107,7 @@ fn opening_past_the_end_clamps_cursor() {
 }
 
 #[test]
+#[ignore = "slow without optimisation"]
 fn expectation_verdict_appears_once_settled() {
     let mut settled_count = 0;
     let mut held_count = 0;

@@ -208,9 +208,10 @@ fn built_in_scenarios_open_with_their_titles() {
 }
 
 #[test]
+#[ignore = "slow without optimisation"]
 fn built_in_scenarios_survive_reseeding_and_crashes() {
     for built_in in scenarios::all() {
-        for seed in crate::sweep::seeds(1..13) {
+        for seed in crate::sweep::long::seeds(1..13) {
             for crash_time in [None, Some(Micros(430_000.0)), Some(Micros(1_000_000.0))] {
                 let mut scenario = Scenario { seed, ..Scenario::from_toml(built_in.toml).expect("it is a scenario") };
                 // Ed25519 would take most of this test's time, so only the first seed uses it.

@@ -246,7 +246,7 @@ fn audited_names() -> impl Iterator<Item = String> {
 #[test]
 fn round_and_lane_labels_are_never_obscured() {
     let mut flaws = Vec::new();
-    for name in audited_names().step_by(sweep::stride()) {
+    for name in audited_names().step_by(sweep::long::stride()) {
         let script = Script::read(&name, &Overrides::default()).expect(&name);
         let mut run = Run::new(&script.scenario).expect(&name);
         let mut timeline = Timeline::new();
@@ -270,7 +270,7 @@ fn round_and_lane_labels_are_never_obscured() {
 #[test]
 fn cluster_labels_are_never_obscured() {
     let mut flaws = Vec::new();
-    for name in audited_names().step_by(sweep::stride()) {
+    for name in audited_names().step_by(sweep::long::stride()) {
         let mut figure = load_figure(&name);
         let script = figure.script().clone();
         let display = lesson_display(&name);
@@ -322,6 +322,7 @@ fn commit_text_fits_its_background() {
 }
 
 #[test]
+#[ignore = "slow without optimisation"]
 fn partition_sides_never_overlap() {
     let mut flaws = Vec::new();
     let at = Time(700_000);

@@ -245,12 +245,14 @@ fn moments_to_check(scenario: &Scenario, timeline: &mut Timeline) -> Vec<Time> {
 
 /// Checks all runs, even after a failure. The test's output has the message of each failure.
 #[test]
+#[ignore = "slow without optimisation"]
 fn labels_of_lecture_runs_are_few_and_cover_nothing() {
     // Their number is coprime to that of the protocols.
     const EXTRA_HEIGHTS: [f64; 4] = [0.0, 2.0, 24.0, 56.0];
     let mut shown = screens().map(|_| Shown::default());
     let mut failures = Vec::new();
-    for scenario in sweep::seeds(0..300).map(lecture_run).chain(sweep::seeds(0..60).map(varied_lecture_run)) {
+    for scenario in sweep::long::seeds(0..300).map(lecture_run).chain(sweep::long::seeds(0..60).map(varied_lecture_run))
+    {
         let mut timeline = record(&scenario);
         let extra_height = EXTRA_HEIGHTS[scenario.seed as usize % EXTRA_HEIGHTS.len()];
         let mut screens = higher_screens(extra_height).map(|own| Screen { is_weakened: is_weakened(&scenario), ..own });

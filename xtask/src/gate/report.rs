@@ -17,17 +17,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 const CPU_PREFIX: &str = "CPU seconds: ";
 
 /// Prefixes of the lines that only show progress. The report does not repeat them.
-const PROGRESS_PREFIXES: [&str; 9] = [
-    "Blocking waiting ",
-    "Checking ",
-    "Compiling ",
-    "Documenting ",
-    "Downloaded ",
-    "✔ ",
-    "test result: ok.",
-    "slowest: ",
-    CPU_PREFIX,
-];
+const PROGRESS_PREFIXES: [&str; 7] =
+    ["Blocking waiting ", "Checking ", "Compiling ", "Documenting ", "Downloaded ", "✔ ", CPU_PREFIX];
 
 /// The result of one step.
 #[derive(Debug)]
@@ -91,48 +82,20 @@ pub fn summary(results: &[StepResult], wall_time: Duration) -> String {
         lines.extend(output.lines().filter(|line| !is_progress(line)).map(String::from));
     }
 
-    lines.push(format!("\n{:<14} {:>8} {:>8}", "step", "wall s", "CPU s"));
+    lines.push(format!("\n{:<16} {:>8} {:>8}", "step", "wall s", "CPU s"));
     for StepResult { name, has_passed, wall_time, output } in results {
         let cpu = output.lines().rev().find_map(|line| line.strip_prefix(CPU_PREFIX)).unwrap_or("?");
         let verdict = if *has_passed { "passed" } else { "FAILED" };
-        lines.push(format!("{name:<14} {:>8.1} {cpu:>8}  {verdict}", wall_time.as_secs_f64()));
+        lines.push(format!("{name:<16} {:>8.1} {cpu:>8}  {verdict}", wall_time.as_secs_f64()));
     }
-    lines.push(format!("{:<14} {:>8.1}", "all", wall_time.as_secs_f64()));
+    lines.push(format!("{:<16} {:>8.1}", "all", wall_time.as_secs_f64()));
     lines.push(format!("steps: {} passed, {} failed", results.len() - failed.len(), failed.len()));
     lines.join("\n")
-}
-
-/// Adds up the result lines that the native test executables printed in these steps.
-pub fn test_totals(results: &[StepResult]) -> String {
-    let mut passed = 0;
-    let mut failed = 0;
-    for line in results.iter().flat_map(|result| result.output.lines()) {
-        if let Some(counts) = line.strip_prefix("test result: ") {
-            passed += count_before(counts, " passed;").unwrap_or(0);
-            failed += count_before(counts, " failed;").unwrap_or(0);
-        }
-    }
-    format!("tests: {passed} passed, {failed} failed")
-}
-
-/// Parses the number that precedes `label` in a result line of libtest.
-fn count_before(line: &str, label: &str) -> Option<usize> {
-    let (before, _) = line.split_once(label)?;
-    before.rsplit(' ').next()?.parse().ok()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn totals_add_up_all_executables() {
-        let output =
-            "test result: ok. 12 passed; 0 failed; 1 ignored\ntest result: FAILED. 30 passed; 2 failed; 0 ignored";
-        let step =
-            StepResult { name: "quick", has_passed: false, wall_time: Duration::ZERO, output: output.to_owned() };
-        assert_eq!(test_totals(&[step]), "tests: 42 passed, 2 failed");
-    }
 
     #[test]
     fn summary_repeats_every_failure() {

@@ -36,6 +36,7 @@ fn run_shard(dir: &Path, name: &str, command: &str) -> String {
 }
 
 #[test]
+#[ignore = "slow without optimisation"]
 fn merged_shards_match_single_run() {
     let dir = test_dir("shards");
     let sweep = format!("{BYZANTINE_SWEEP} --seeds 0..9 --keep-going");

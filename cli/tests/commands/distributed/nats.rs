@@ -1,4 +1,4 @@
-//! Workers behind a real `nats-server`. The quick tier leaves these tests out.
+//! Workers behind a real `nats-server`.
 
 use std::io::{BufRead as _, BufReader, Read, Write as _};
 use std::net::TcpStream;
@@ -130,6 +130,7 @@ fn start_worker(address: &str) -> Process {
 
 /// With one of three workers killed, the report equals that of a single machine.
 #[test]
+#[ignore = "needs nats-server"]
 fn sweep_survives_killed_worker() {
     let (_server, address) = start_jetstream_server("nats-killed", ANY_PORT);
     let sweep = format!("{BYZANTINE_SWEEP} --seeds 0..20 --keep-going --json");
@@ -145,6 +146,7 @@ fn sweep_survives_killed_worker() {
 
 /// A distributed sweep stops at its first failure, and its worker then serves another sweep.
 #[test]
+#[ignore = "needs nats-server"]
 fn worker_serves_next_sweep_after_failure() {
     let (_server, address) = start_jetstream_server("nats-first", ANY_PORT);
     let _worker = start_worker(&address);
@@ -162,6 +164,7 @@ fn worker_serves_next_sweep_after_failure() {
 }
 
 #[test]
+#[ignore = "needs nats-server"]
 fn sweep_survives_server_data_loss() {
     let (first_server, address) = start_jetstream_server("nats-store-1", ANY_PORT);
     let sweep = format!("{FAULT_FREE_SWEEP} --seeds 0..20 --json");
@@ -178,6 +181,7 @@ fn sweep_survives_server_data_loss() {
 }
 
 #[test]
+#[ignore = "needs nats-server"]
 fn worker_drops_orphaned_jobs_and_exits_when_idle() {
     let (_server, address) = start_jetstream_server("nats-orphans", ANY_PORT);
     let coordinator = start_quorumscope(&format!("{FAULT_FREE_SWEEP} --nats {address}"));
@@ -191,6 +195,7 @@ fn worker_drops_orphaned_jobs_and_exits_when_idle() {
 /// If two processes create the queue at once, the server may tell one of them that its subjects overlap with an
 /// existing stream. That race is rare, so the test provokes the same error with a stream that it then deletes.
 #[test]
+#[ignore = "needs nats-server"]
 fn worker_retries_rejected_queue_creation() {
     let (_server, address) = start_jetstream_server("nats-overlap", ANY_PORT);
     let mut client = RawClient::connect(&address);
@@ -206,6 +211,7 @@ fn worker_retries_rejected_queue_creation() {
 
 /// The test speaks the NATS protocol directly, first as a worker and then as a coordinator with a different engine.
 #[test]
+#[ignore = "needs nats-server"]
 fn engine_mismatch_is_rejected_by_both_sides() {
     let (_server, address) = start_jetstream_server("nats-engine", ANY_PORT);
     let mut client = RawClient::connect(&address);
@@ -233,6 +239,7 @@ fn engine_mismatch_is_rejected_by_both_sides() {
 }
 
 #[test]
+#[ignore = "needs nats-server"]
 fn connection_errors_omit_password() {
     let (_server, address) = start_server(ANY_PORT, &["--user", "ann", "--pass", "se/cret"]);
     for (url, advice) in [

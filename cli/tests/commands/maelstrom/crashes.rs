@@ -31,6 +31,7 @@ fn surviving_sectors(crash_mode: &str, seed: u64) -> Value {
 }
 
 #[test]
+#[ignore = "needs Python or Go"]
 fn power_loss_keeps_exactly_the_synced_data() {
     if !has_virtual_time() {
         return;
@@ -56,6 +57,7 @@ fn power_loss_keeps_exactly_the_synced_data() {
 }
 
 #[test]
+#[ignore = "needs Python or Go"]
 fn power_loss_never_changes_files_elsewhere() {
     if !has_virtual_time() {
         return;
@@ -74,6 +76,7 @@ fn power_loss_never_changes_files_elsewhere() {
 }
 
 #[test]
+#[ignore = "needs Python or Go"]
 fn failed_restart_violates_recovery() {
     let (_, report) = crash_once("own-recovery", "kill", 0, ["lock-file", ""]);
     assert_eq!(report["first_failure"]["check"], "recovery", "{report}");
@@ -81,6 +84,7 @@ fn failed_restart_violates_recovery() {
 }
 
 #[test]
+#[ignore = "needs Python or Go"]
 fn durable_raft_survives_crashes() {
     if !has_virtual_time() {
         return;
@@ -99,6 +103,7 @@ fn durable_raft_survives_crashes() {
 }
 
 #[test]
+#[ignore = "needs Python or Go"]
 fn persistence_bugs_are_found_and_replayed() {
     if !has_virtual_time() {
         return;
@@ -117,6 +122,7 @@ fn persistence_bugs_are_found_and_replayed() {
 }
 
 #[test]
+#[ignore = "needs Python or Go"]
 fn real_time_allows_kills_but_no_power_loss() {
     let command = [PYTHON.as_str(), &node_script("durable.py"), "file"];
     let (code, report) =
@@ -126,6 +132,7 @@ fn real_time_allows_kills_but_no_power_loss() {
 }
 
 #[test]
+#[ignore = "needs Python or Go"]
 fn short_run_still_crashes_every_node() {
     if !has_virtual_time() {
         return;

@@ -49,6 +49,7 @@ fn run_test_command(name: &str, options: &str, command: &[&str]) -> (Option<i32>
 }
 
 #[test]
+#[ignore = "slow without optimisation"]
 fn threaded_and_wrapped_nodes_run_deterministically() {
     for command in [[PYTHON.as_str(), &node_script("threads.py")], ["sh", &node_script("wrapper.sh")]] {
         let runs = [1, 1, 2]
@@ -61,6 +62,7 @@ fn threaded_and_wrapped_nodes_run_deterministically() {
 }
 
 #[test]
+#[ignore = "slow without optimisation"]
 fn correct_raft_passes_and_bug_is_shrunk() {
     let raft = node_script("raft.py");
     let (code, correct_report) = run_test_command("own-sound", "--until 5s --seeds 0..2", &[PYTHON.as_str(), &raft]);
@@ -85,6 +87,7 @@ fn correct_raft_passes_and_bug_is_shrunk() {
 }
 
 #[test]
+#[ignore = "slow without optimisation"]
 fn starter_passes_alone_but_fails_in_cluster() {
     let file = |name| format!("{}/../docs/tutorials/own-raft/{name}", env!("CARGO_MANIFEST_DIR"));
     let starter = [PYTHON.as_str(), &file("starter.py")];
@@ -134,6 +137,7 @@ fn error_identifies_misbehaving_node() {
 }
 
 #[test]
+#[ignore = "slow without optimisation"]
 fn busy_loop_ends_the_run() {
     let (code, report) =
         run_test_command("own-loop", "--nodes 1 --seed 1 --shrink-timeout 0s", &["sh", "-c", "while :; do :; done"]);
@@ -160,6 +164,7 @@ fn killed_command_leaves_no_orphans() {
 }
 
 #[test]
+#[ignore = "needs Python or Go"]
 fn mit_adapter_passes_its_go_tests() {
     let mut go = Command::new("go");
     go.args(["test", "-count=1", "./..."]).env("CGO_ENABLED", "0");

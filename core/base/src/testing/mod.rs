@@ -18,11 +18,11 @@ use crate::crypto::{Hasher256, Identity, InvalidSignature, Signature, SignatureC
 use crate::entry::Proposal;
 use crate::types::{ClientId, NodeId, RequestNumber};
 
-/// The quick tier runs one of this many cases. The number is prime, so that it follows no period of the cases.
-const QUICK_SAMPLE_STRIDE: usize = 19;
+/// A shortened sweep runs one of this many cases. The number is prime, so that it follows no period of the cases.
+const SHORT_SAMPLE_STRIDE: usize = 19;
 
-/// The quick tier runs one of this many of its usual seeds if each run is expensive.
-const QUICK_COSTLY_SEED_STRIDE: usize = 3;
+/// A shortened sweep runs one of this many of its usual seeds if each run is expensive.
+const SHORT_COSTLY_SEED_STRIDE: usize = 3;
 
 /// An insecure signer whose signatures are plain hashes.
 #[derive(Debug)]
@@ -79,14 +79,14 @@ pub fn bundle(client: u64, numbers: &[u64], bytes: usize) -> Arc<Bundle> {
 /// The cluster ID used in tests.
 pub const CLUSTER: u64 = 1;
 
-/// Yields all cases, or every 19th in the quick test tier. Unlike a prefix, a stride also covers late crash points.
+/// Yields all cases, or every 19th in a shortened sweep. Unlike a prefix, a stride also covers late crash points.
 pub fn sample_cases<T>(cases: impl Iterator<Item = T>) -> impl Iterator<Item = T> {
-    cases.step_by(if sweep::is_full_tier() { 1 } else { QUICK_SAMPLE_STRIDE })
+    cases.step_by(if sweep::is_complete() { 1 } else { SHORT_SAMPLE_STRIDE })
 }
 
-/// Yields the seeds for an expensive randomized test. The quick test tier uses a third as many as usual.
+/// Yields the seeds of a long sweep whose runs are expensive. If shortened, it uses a third as many as usual.
 pub fn costly_seeds(all_seeds: Range<u64>) -> impl Iterator<Item = u64> {
-    sweep::seeds(all_seeds).step_by(if sweep::is_full_tier() { 1 } else { QUICK_COSTLY_SEED_STRIDE })
+    sweep::long::seeds(all_seeds).step_by(if sweep::long::is_complete() { 1 } else { SHORT_COSTLY_SEED_STRIDE })
 }
 
 /// Reports that this machine cannot run the calling test.

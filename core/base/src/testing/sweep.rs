@@ -1,41 +1,102 @@
-//! The number of seeds and cases that randomized tests run.
+//! The number of seeds and cases that sweeps run.
 //!
-//! `./test` sets `QUORUMSCOPE_QUICK`, and a sweep then runs a twentieth of its seeds. Without it, a sweep runs all.
+//! | `QUORUMSCOPE_SEEDS` | set by | a sweep runs | a [`long`] sweep runs |
+//! | --- | --- | --- | --- |
+//! | `few`, the default | `cargo test` | a twentieth | a twentieth |
+//! | `most` | `./test all` | everything | a twentieth |
+//! | `all` | the nightly workflow | everything | everything |
+//!
+//! `BLESS` implies `all`, because a golden file lists every run.
 
-#![allow(clippy::disallowed_methods, reason = "the tier selects runs, and changes none")]
+#![allow(clippy::disallowed_methods, reason = "the variables select runs, and change none")]
 
+use std::env;
 use std::ops::Range;
 
-/// The quick tier runs one of this many seeds.
-const QUICK_DIVISOR: u32 = 20;
+/// A shortened sweep runs one of this many seeds.
+const SHORT_DIVISOR: u32 = 20;
 
-/// Whether sweeps run all their seeds. Only then may a test check its coverage counters.
-pub fn is_full_tier() -> bool {
-    std::env::var_os("QUORUMSCOPE_QUICK").is_none()
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Seeds {
+    Few,
+    Most,
+    All,
 }
 
-/// All seeds, or in the quick tier the first twentieth, rounded up.
-pub fn seeds(all_seeds: Range<u64>) -> Range<u64> {
-    if is_full_tier() {
-        return all_seeds;
+impl Seeds {
+    fn from_environment() -> Self {
+        if env::var_os("BLESS").is_some() {
+            return Self::All;
+        }
+        match env::var("QUORUMSCOPE_SEEDS").unwrap_or_default().as_str() {
+            "" | "few" => Self::Few,
+            "most" => Self::Most,
+            "all" => Self::All,
+            other => panic!("QUORUMSCOPE_SEEDS is `{other}`; expected few, most or all"),
+        }
     }
-    let count = (all_seeds.end - all_seeds.start).div_ceil(QUICK_DIVISOR.into());
-    all_seeds.start..all_seeds.start + count
+}
+
+/// Whether a sweep runs all its seeds. Only then may it check its coverage counters.
+///
+/// # Panics
+/// Panics if `QUORUMSCOPE_SEEDS` has an unknown value, as do the other functions that select seeds.
+pub fn is_complete() -> bool {
+    Seeds::from_environment() >= Seeds::Most
+}
+
+/// All seeds, or the first twentieth, rounded up.
+pub fn seeds(all_seeds: Range<u64>) -> Range<u64> {
+    first_seeds(all_seeds, divisor(is_complete()))
 }
 
 /// The number of cases for a property test.
 pub fn cases(all_cases: u32) -> u32 {
-    if is_full_tier() { all_cases } else { all_cases.div_ceil(QUICK_DIVISOR) }
+    all_cases.div_ceil(divisor(is_complete()))
 }
 
 /// The step between the cases of a sweep that has no seeds, such as all cuts of a file.
 pub fn stride() -> usize {
-    if is_full_tier() { 1 } else { QUICK_DIVISOR as usize }
+    divisor(is_complete()) as usize
+}
+
+/// The same functions for a sweep that takes many seconds even when optimised.
+pub mod long {
+    use super::{Range, Seeds, divisor, first_seeds};
+
+    /// Whether a long sweep runs all its seeds. Only then may it check its coverage counters.
+    pub fn is_complete() -> bool {
+        Seeds::from_environment() == Seeds::All
+    }
+
+    /// All seeds, or the first twentieth, rounded up.
+    pub fn seeds(all_seeds: Range<u64>) -> Range<u64> {
+        first_seeds(all_seeds, divisor(is_complete()))
+    }
+
+    /// The number of cases for a property test.
+    pub fn cases(all_cases: u32) -> u32 {
+        all_cases.div_ceil(divisor(is_complete()))
+    }
+
+    /// The step between the cases of a sweep that has no seeds.
+    pub fn stride() -> usize {
+        divisor(is_complete()) as usize
+    }
+}
+
+fn divisor(is_complete: bool) -> u32 {
+    if is_complete { 1 } else { SHORT_DIVISOR }
+}
+
+fn first_seeds(all_seeds: Range<u64>, divisor: u32) -> Range<u64> {
+    let count = (all_seeds.end - all_seeds.start).div_ceil(divisor.into());
+    all_seeds.start..all_seeds.start + count
 }
 
 /// The number of cases that a property test may reject: as many as it must pass, which `PROPTEST_CASES` overrides.
 pub fn max_rejects(cases: u32) -> u32 {
-    match std::env::var("PROPTEST_CASES") {
+    match env::var("PROPTEST_CASES") {
         Ok(text) => text.parse().unwrap_or(cases),
         Err(_) => cases,
     }

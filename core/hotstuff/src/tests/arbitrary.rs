@@ -208,7 +208,10 @@ fn arbitrary_messages_never_panic_or_exhaust_memory() {
             runs_without_halt += 1;
         }
     }
-    assert!(runs_without_halt > 100 || !sweep::is_full_tier(), "only {runs_without_halt} runs ended without a halt");
+    assert!(
+        runs_without_halt > 100 || !sweep::long::is_complete(),
+        "only {runs_without_halt} runs ended without a halt"
+    );
 }
 
 #[test]

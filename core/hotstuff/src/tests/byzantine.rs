@@ -191,7 +191,7 @@ fn f_byzantine_replicas_break_neither_safety_nor_liveness() {
         let (_, count) = run_and_count_tampered(nodes, seed);
         tampered_count += count;
     }
-    assert!(tampered_count > 7_000 || !sweep::is_full_tier(), "{tampered_count}");
+    assert!(tampered_count > 7_000 || !sweep::long::is_complete(), "{tampered_count}");
 }
 
 /// Any two quorums share an honest voter. With quorums that are one vote smaller, they may share none.

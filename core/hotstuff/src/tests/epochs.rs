@@ -260,7 +260,7 @@ fn requests_after_epoch_end_execute_once_in_next() {
         next_epoch_requests += cluster.applied.len() as u64 - epoch_end.0;
     }
     assert!(
-        next_epoch_requests > 660 || !sweep::is_full_tier(),
+        next_epoch_requests > 660 || !sweep::is_complete(),
         "only {next_epoch_requests} requests in the next epoch"
     );
     assert!(
@@ -408,7 +408,7 @@ fn membership_changes_are_safe_and_live_under_faults() {
         starts_without_state += (1..=8).map(|node| cluster.epochs_begun_without_state(node)).sum::<usize>();
     }
     assert!(
-        (epoch_count > 300 && starts_without_state > 100) || !sweep::is_full_tier(),
+        (epoch_count > 300 && starts_without_state > 100) || !sweep::long::is_complete(),
         "{epoch_count} epochs, {starts_without_state} without the state"
     );
 }

@@ -30,7 +30,7 @@ fn collect_attestations(cluster: &Cluster) -> AttestationLog {
 fn only_byzantine_replicas_are_convicted() {
     let mut tally = Tally::default();
     let mut conviction_count = 0;
-    for seed in sweep::seeds(0..100) {
+    for seed in sweep::long::seeds(0..100) {
         let nodes = if seed % 3 == 2 { 7 } else { 4 };
         let cluster = run_with_byzantine_replicas(nodes, seed);
         let byzantine_nodes = pick_byzantine(nodes, seed);
@@ -53,7 +53,7 @@ fn only_byzantine_replicas_are_convicted() {
         }
     }
 
-    if sweep::is_full_tier() {
+    if sweep::long::is_complete() {
         assert!(tally.offences.contains(&Offence::TwoBlocks), "{tally:?}");
         assert!(conviction_count > 100, "the cluster has decided it {conviction_count} times");
         tally.assert_above(20_000, 100);

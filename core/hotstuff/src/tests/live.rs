@@ -28,13 +28,13 @@ fn commits_with_any_f_silent_leaders() {
         for node in &silent {
             cluster.crash(*node);
         }
-        for number in sweep::seeds(1..101) {
+        for number in sweep::long::seeds(1..101) {
             cluster.submit_to_all(1, number);
             cluster.run_millis(2_000);
             assert_eq!(cluster.incomplete_count(), 0, "{silent:?} of {nodes} silent: request {number}");
         }
         cluster.assert_safe();
-        assert_eq!(cluster.applied.len(), sweep::seeds(1..101).count(), "{silent:?} of {nodes}: applied once");
+        assert_eq!(cluster.applied.len(), sweep::long::seeds(1..101).count(), "{silent:?} of {nodes}: applied once");
     }
 }
 
@@ -78,7 +78,7 @@ fn timeout_messages_are_bounded_without_quorum() {
 
 #[test]
 fn requests_complete_after_network_heals() {
-    for seed in sweep::seeds(0..60) {
+    for seed in sweep::long::seeds(0..60) {
         let nodes = if seed % 3 == 0 { 7 } else { 4 };
         let mut cluster = start_cluster(nodes, seed);
         cluster.network = FAULTY_NETWORK;
@@ -147,7 +147,7 @@ fn log_and_block_tree_stay_bounded() {
 
 #[test]
 fn clusters_of_any_size_make_progress() {
-    for nodes in (1..=10).filter(|nodes| *nodes <= 5 || sweep::is_full_tier()) {
+    for nodes in (1..=10).filter(|nodes| *nodes <= 5 || sweep::is_complete()) {
         let mut cluster = start_cluster(nodes, 1);
         cluster.submit_spaced(1..=10, 200);
         cluster.assert_safe();

@@ -81,7 +81,7 @@ fn random_faults_preserve_safety_and_liveness() {
         }
     }
     let counts = [block_fetches, state_transfers, failed_views, stable_checkpoints];
-    assert!(counts.iter().all(|count| *count > 10) || !sweep::is_full_tier(), "each path is taken: {counts:?}");
+    assert!(counts.iter().all(|count| *count > 10) || !sweep::long::is_complete(), "each path is taken: {counts:?}");
 }
 
 /// The locked block and the last voted view must survive a crash at any step.
@@ -102,7 +102,7 @@ fn crash_at_any_step_is_safe_and_live() {
 
 #[test]
 fn full_cluster_crash_loses_no_acknowledged_request() {
-    for seed in sweep::seeds(0..40) {
+    for seed in sweep::long::seeds(0..40) {
         let mut cluster = start_cluster(4, seed);
         for round in 0..4 {
             for number in 1..=5 {

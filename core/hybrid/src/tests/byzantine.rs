@@ -113,6 +113,7 @@ fn switch_tolerates_one_byzantine_replica_of_four() {
 }
 
 #[test]
+#[ignore = "slow without optimisation"]
 fn switch_tolerates_two_byzantine_replicas_of_seven() {
     for seed in costly_seeds(0..40) {
         run_with_switch(&mut Cluster::new(7, seed).with_f_byzantine());

@@ -64,7 +64,7 @@ fn only_byzantine_replicas_are_convicted() {
         run_with_switch(&mut cluster);
         collect_attestations(&cluster).assert_convicts_only(&hybrid_domain(0), &byzantine_nodes, seed, &mut tally);
     }
-    if sweep::is_full_tier() {
+    if sweep::long::is_complete() {
         assert_eq!(tally.offences, [Offence::TwoHistories, Offence::HidHistory, Offence::TwoStops].into());
         tally.assert_above(4_000, 40);
     }

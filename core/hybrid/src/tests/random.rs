@@ -61,26 +61,30 @@ fn count_switches_in_random_run(mut cluster: Cluster) -> u64 {
 fn assert_random_runs_switch(seeds: u64, min_average: u64, start_cluster: impl Fn(u64) -> Cluster) {
     let seeds = option_env!("WANDER").and_then(|text| text.parse().ok()).unwrap_or(seeds);
     let switch_count: u64 = costly_seeds(0..seeds).map(start_cluster).map(count_switches_in_random_run).sum();
-    assert!(switch_count > min_average * seeds || !sweep::is_full_tier(), "{switch_count}");
+    assert!(switch_count > min_average * seeds || !sweep::long::is_complete(), "{switch_count}");
 }
 
 #[test]
+#[ignore = "slow without optimisation"]
 fn four_replicas_switch_and_return_under_faults() {
     assert_random_runs_switch(200, 3, |seed| short_dwell_cluster(4, seed));
 }
 
 #[test]
+#[ignore = "slow without optimisation"]
 fn seven_replicas_switch_and_return_under_faults() {
     assert_random_runs_switch(40, 3, |seed| short_dwell_cluster(7, seed));
 }
 
 /// Repeated switches lose no committed entry, whatever one Byzantine replica of four sends.
 #[test]
+#[ignore = "slow without optimisation"]
 fn switch_and_return_tolerate_one_byzantine_of_four() {
     assert_random_runs_switch(200, 2, |seed| short_dwell_cluster(4, seed).with_f_byzantine());
 }
 
 #[test]
+#[ignore = "slow without optimisation"]
 fn switch_and_return_tolerate_two_byzantine_of_seven() {
     assert_random_runs_switch(40, 2, |seed| short_dwell_cluster(7, seed).with_f_byzantine());
 }

@@ -100,8 +100,8 @@ fn rounds_resume_from_pbft_state_after_dwell_time() {
 /// is transparent to clients.
 #[test]
 fn requests_complete_across_switches_and_returns() {
-    let eras = sweep::seeds(0..3);
-    for seed in sweep::seeds(0..20) {
+    let eras = sweep::long::seeds(0..3);
+    for seed in sweep::long::seeds(0..20) {
         let mut cluster = short_dwell_cluster(4, seed);
         cluster.submit_to_first_voter(1, &[1]);
         cluster.run_millis(30);

@@ -53,6 +53,7 @@ fn one_calm_replica_cannot_trigger_return() {
 /// Requests are in flight when PBFT ends. With the rule enabled, they are discarded and ordered again. With it
 /// disabled, some replicas execute them at indexes to which the two-round protocol assigns other entries.
 #[test]
+#[ignore = "slow without optimisation"]
 fn requests_ordered_after_pbft_ends_are_void() {
     let replicas_agree = |rules: &Switches, seed: u64| {
         let mut cluster = cluster_in_pbft(*rules, seed);

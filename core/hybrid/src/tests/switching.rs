@@ -210,6 +210,7 @@ fn four_replicas_switch_safely_under_faults() {
 }
 
 #[test]
+#[ignore = "slow without optimisation"]
 fn seven_replicas_switch_safely_under_faults() {
     for seed in costly_seeds(0..40) {
         run_with_switch(&mut Cluster::new(7, seed));

@@ -46,7 +46,7 @@ fn only_byzantine_replicas_are_convicted() {
         let nodes = if seed % 4 == 3 { 7 } else { 4 };
         assert_only_byzantine_convicted(nodes, seed, 25, &pick_byzantine(nodes, seed), &mut tally);
     }
-    if sweep::is_full_tier() {
+    if sweep::long::is_complete() {
         let expected_offences =
             [Offence::TwoValues, Offence::HidPrepared, Offence::UnfoundedNewView, Offence::TwoNewViews];
         assert_eq!(tally.offences, expected_offences.into());
@@ -57,7 +57,7 @@ fn only_byzantine_replicas_are_convicted() {
 #[test]
 fn known_convictions_are_prefix_of_committed_ones() {
     let mut known_convictions = 0;
-    for seed in sweep::seeds(0..20) {
+    for seed in sweep::long::seeds(0..20) {
         let mut cluster = Cluster::new(4, seed).with_f_byzantine();
         cluster.run_with_faults(25);
         cluster.run_millis(3_000);
@@ -68,7 +68,7 @@ fn known_convictions_are_prefix_of_committed_ones() {
             known_convictions += known.len();
         }
     }
-    assert!(known_convictions > 20 || !sweep::is_full_tier(), "{known_convictions} times");
+    assert!(known_convictions > 20 || !sweep::long::is_complete(), "{known_convictions} times");
 }
 
 /// If votes are sent before they are durable, crashes alone make replicas equivocate.

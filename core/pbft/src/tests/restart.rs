@@ -23,7 +23,7 @@ fn new_primary_crash_at_any_step_is_safe() {
 /// All replicas crash at once, four times.
 #[test]
 fn cluster_recovers_from_power_loss() {
-    for seed in sweep::seeds(0..20) {
+    for seed in sweep::long::seeds(0..20) {
         let mut cluster = Cluster::new(4, seed);
         for number in 1..=12 {
             cluster.submit_to_first_voter(1, &[number]);

@@ -447,7 +447,7 @@ fn transfer_completes_after_network_heals() {
             "seed {seed}"
         );
     }
-    assert!(transfers > 100 || !sweep::is_full_tier(), "{transfers} installed snapshots");
+    assert!(transfers > 100 || !sweep::is_complete(), "{transfers} installed snapshots");
 }
 
 /// §7: a snapshot "also includes" the newest configuration of its index; thesis §5.1.

@@ -200,7 +200,7 @@ fn snapshots_bound_log_and_survive_restart() {
 
     let mut states = Vec::new();
     node.on_request(request_id(0), open_session());
-    let requests = if quorumscope_testing::sweep::is_full_tier() { 2_000 } else { 200 };
+    let requests = if quorumscope_testing::sweep::is_complete() { 2_000 } else { 200 };
     for number in 2..requests {
         let set = Operation::Set { key: format!("k{}", number % 3), value: format!("{number:4000}") }.encode();
         let client = ClientId(1);

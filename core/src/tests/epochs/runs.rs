@@ -43,7 +43,7 @@ fn membership_changes_are_safe_and_live_under_faults<P: EpochProtocol>() {
             runs_with_state_fetch += 1;
         }
     }
-    if sweep::is_full_tier() {
+    if sweep::long::is_complete() {
         assert!(change_count > 200, "{change_count} changes");
         assert!(runs_with_state_fetch > 60, "{runs_with_state_fetch} runs in which a state was fetched");
     }

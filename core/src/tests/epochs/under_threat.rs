@@ -160,7 +160,7 @@ fn change_in_stopped_history_ends_epoch_on_conclusion() {
         }
     }
     assert!(
-        (ended_by_conclusion_count > 3 && ended_by_pbft_count > 3) || !sweep::is_full_tier(),
+        (ended_by_conclusion_count > 3 && ended_by_pbft_count > 3) || !sweep::is_complete(),
         "{ended_by_conclusion_count} concluded, {ended_by_pbft_count} waited"
     );
 }
@@ -289,7 +289,7 @@ fn commits_survive_epochs_switches_and_returns() {
         }
     }
     assert!(
-        (change_count > 100 && runs_with_switch > 60) || !sweep::is_full_tier(),
+        (change_count > 100 && runs_with_switch > 60) || !sweep::long::is_complete(),
         "{change_count} changes, {runs_with_switch} runs with a switch"
     );
 }

@@ -329,11 +329,15 @@ fn class_survives_equivocating_primary_and_forger() {
     assert_survives_two_attackers([Attack::Equivocate, Attack::Forge], 0);
 }
 
-#[test]
-#[ignore = "runs 25 classes"]
-fn class_survives_every_pair_of_attacks() {
-    let pairs = Attack::ALL.into_iter().flat_map(|first| Attack::ALL.map(|second| [first, second]));
-    for (seed, attacks) in (1..).zip(pairs) {
-        assert_survives_two_attackers(attacks, seed);
+mod nightly {
+    use super::*;
+
+    #[test]
+    #[ignore = "runs 25 classes"]
+    fn class_survives_every_pair_of_attacks() {
+        let pairs = Attack::ALL.into_iter().flat_map(|first| Attack::ALL.map(|second| [first, second]));
+        for (seed, attacks) in (1..).zip(pairs) {
+            assert_survives_two_attackers(attacks, seed);
+        }
     }
 }

@@ -7,13 +7,13 @@ use std::fs;
 use std::ops::Range;
 
 use crate::sim::Report;
-use crate::sweep::is_full_tier;
+use crate::sweep::is_complete;
 
-const QUICK_TIER_SEEDS: u64 = 8;
+const SHORT_SWEEP_SEEDS: u64 = 8;
 
-/// Returns the seeds to run: `0..count`, or only the first few in the quick test tier.
+/// Returns the seeds to run: `0..count`, or only the first few in a shortened sweep.
 pub fn seeds(count: u64) -> Range<u64> {
-    0..if is_full_tier() { count } else { count.min(QUICK_TIER_SEEDS) }
+    0..if is_complete() { count } else { count.min(SHORT_SWEEP_SEEDS) }
 }
 
 /// Formats the golden line of one run.
@@ -21,12 +21,12 @@ pub fn format_line<I, C, L>(name: &str, report: &Report<I, C, L>) -> String {
     format!("{name} {} {} {}\n", report.digest, report.events, report.ended_at.0)
 }
 
-/// Compares `lines` with `digests-<kind>.txt`. The quick test tier may omit lines.
+/// Compares `lines` with `digests-<kind>.txt`. A shortened sweep may omit lines.
 #[expect(clippy::disallowed_methods, reason = "the golden files do not affect any run")]
 pub fn assert_matches_file(kind: &str, lines: &str) {
     let path = format!("{}/golden/digests-{kind}.txt", env!("CARGO_MANIFEST_DIR"));
     let text = format!("# run, digest, events, end in microseconds\n{lines}");
-    if is_full_tier() && std::env::var_os("BLESS").is_some() {
+    if is_complete() && std::env::var_os("BLESS").is_some() {
         fs::write(&path, &text).unwrap();
     }
 
@@ -34,7 +34,7 @@ pub fn assert_matches_file(kind: &str, lines: &str) {
     let changed_line = text.lines().find(|line| !golden_text.lines().any(|golden_line| golden_line == *line));
     assert_eq!(changed_line, None, "a run differs from {path}; if this is intended, rerun the test with BLESS=1");
     assert!(
-        !is_full_tier() || golden_text == text,
+        !is_complete() || golden_text == text,
         "{path} lists different runs; if this is intended, rerun the test with BLESS=1"
     );
 }

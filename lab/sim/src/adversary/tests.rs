@@ -29,10 +29,11 @@ fn generate_scenario(protocol: ProtocolName, byzantine: ByzantineCount, seed: u6
 
 /// With at most f Byzantine nodes no property is violated, and the runs exercise every attack.
 #[test]
+#[ignore = "slow without optimisation"]
 fn f_byzantine_nodes_break_nothing_with_any_attack() {
     for protocol in PROTOCOLS {
         let mut coverage = Coverage::default();
-        for seed in sweep::seeds(0..60) {
+        for seed in sweep::long::seeds(0..60) {
             let outcome =
                 explore(&generate_scenario(protocol, ByzantineCount::UpToFaulty, seed)).expect("valid scenario");
             assert!(!outcome.failed(), "{} seed {seed}: {:?}", protocol.name(), outcome.violations);
@@ -45,7 +46,7 @@ fn f_byzantine_nodes_break_nothing_with_any_attack() {
 
         // Run each attack that the mixed runs missed on its own.
         for attack in
-            Attack::applicable_to(protocol).filter(|attack| sweep::is_full_tier() && !was_used(*attack, &coverage))
+            Attack::applicable_to(protocol).filter(|attack| sweep::long::is_complete() && !was_used(*attack, &coverage))
         {
             let plan = FaultPlan { attacks: vec![attack], ..Profile::Byzantine.plan() };
             let is_used = (0..60).any(|seed| {
@@ -60,6 +61,7 @@ fn f_byzantine_nodes_break_nothing_with_any_attack() {
 }
 
 #[test]
+#[ignore = "slow without optimisation"]
 fn more_than_f_twins_break_agreement() {
     for protocol in PROTOCOLS {
         let breaks_agreement = |seed: &u64| {
@@ -71,9 +73,10 @@ fn more_than_f_twins_break_agreement() {
 }
 
 #[test]
+#[ignore = "slow without optimisation"]
 fn byzantine_run_is_deterministic_and_matches_records() {
     for protocol in PROTOCOLS {
-        for seed in sweep::seeds(0..4) {
+        for seed in sweep::long::seeds(0..4) {
             let scenario = generate_scenario(protocol, ByzantineCount::UpToFaulty, seed);
             let unrecorded_digest = explore(&scenario).expect("valid scenario").digest;
             let mut run = Run::new(&scenario).expect("valid scenario");

@@ -47,6 +47,7 @@ fn framing_scenario(protocol: &str) -> Scenario {
 }
 
 #[test]
+#[ignore = "slow without optimisation"]
 fn checker_detects_framing_without_signature_checks() {
     for protocol in ["pbft", "hotstuff", "hybrid"] {
         let scenario = framing_scenario(protocol);
@@ -76,6 +77,7 @@ fn checker_detects_framing_without_signature_checks() {
 }
 
 #[test]
+#[ignore = "slow without optimisation"]
 fn folded_convictions_match_simulator_state() {
     let scenarios = [
         include_str!("../../../../scenarios/pbft-convicted.toml"),

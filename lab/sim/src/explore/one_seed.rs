@@ -218,12 +218,12 @@ mod tests {
 
     #[test]
     fn honest_runs_pass_and_reach_required_coverage() {
-        for protocol in ProtocolName::ALL.into_iter().step_by(sweep::stride()) {
+        for protocol in ProtocolName::ALL.into_iter().step_by(sweep::long::stride()) {
             let nodes = if protocol.is_bft() { 4 } else { 5 };
-            for profile in [Profile::Light, Profile::None, Profile::Heavy].into_iter().step_by(sweep::stride()) {
+            for profile in [Profile::Light, Profile::None, Profile::Heavy].into_iter().step_by(sweep::long::stride()) {
                 let run_name = format!("{} {}", protocol.name(), profile.name());
                 let mut coverage = Coverage::default();
-                for seed in sweep::seeds(0..20) {
+                for seed in sweep::long::seeds(0..20) {
                     let outcome = explore_generated(protocol, nodes, profile, seed, &[]);
                     assert!(
                         !outcome.failed() && !outcome.undecided,
@@ -234,20 +234,21 @@ mod tests {
                 }
                 for name in profile.required_counters(protocol) {
                     let count = coverage.iter().find(|(counter, _)| *counter == name).map(|(_, count)| count);
-                    assert!(count.is_some_and(|count| count > 0 || !sweep::is_full_tier()), "{run_name}: {name}");
+                    assert!(count.is_some_and(|count| count > 0 || !sweep::long::is_complete()), "{run_name}: {name}");
                 }
             }
         }
     }
 
     #[test]
+    #[ignore = "slow without optimisation"]
     fn heavy_cas_runs_are_linearizable_and_round_trip() {
         for protocol in ProtocolName::ALL {
             let scenarios = (0..).map(|seed| generate(protocol, 4, seed, &Profile::Heavy.plan(), SHORTEST_RUN, &[]));
             let has_swaps = |scenario: &Scenario| {
                 scenario.clients.iter().any(|client| client.workload.is_some_and(|workload| workload.swaps))
             };
-            for scenario in scenarios.filter(has_swaps).take(sweep::seeds(0..10).count()) {
+            for scenario in scenarios.filter(has_swaps).take(sweep::long::seeds(0..10).count()) {
                 assert_eq!(
                     Scenario::from_toml(&scenario.to_toml()).expect("it is a scenario").clients,
                     scenario.clients

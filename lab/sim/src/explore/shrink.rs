@@ -367,6 +367,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "slow without optimisation"]
     fn shrunk_liveness_failure_depends_on_disabled_rule() {
         let plan = crate::explore::targeted_search::plan(Rule::HotStuffTimeoutCertificates);
         let rules_off = [Rule::HotStuffTimeoutCertificates];
@@ -382,6 +383,7 @@ mod tests {
 
     /// Without the step that heals the client's links, progress would also fail, but not because of the rule.
     #[test]
+    #[ignore = "slow without optimisation"]
     fn shrunk_liveness_failure_leaves_no_new_faults() {
         let witness = include_str!("../../../../scenarios/witness/hotstuff-timeout-certificates.toml");
         let noise = "[[step]]\nat = \"2s\"\nduplication = 0.1\n[[step]]\nat = \"3s\"\nduplication = 0\n\n[[expect]]";

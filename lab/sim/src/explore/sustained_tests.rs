@@ -24,22 +24,25 @@ fn assert_passes(protocol: ProtocolName, profile: Profile, seeds: impl IntoItera
 
 /// Two seeds of each lasting condition.
 #[test]
+#[ignore = "slow without optimisation"]
 fn every_protocol_makes_progress_under_load() {
     for protocol in ProtocolName::ALL {
-        assert_passes(protocol, Profile::Sustained, sweep::seeds(0..10));
+        assert_passes(protocol, Profile::Sustained, sweep::long::seeds(0..10));
     }
 }
 
 /// Two seeds of each lasting condition.
 #[test]
+#[ignore = "slow without optimisation"]
 fn f_byzantine_nodes_do_not_stop_progress() {
     for protocol in ProtocolName::ALL.into_iter().filter(|protocol| protocol.is_bft()) {
-        assert_passes(protocol, Profile::SustainedByzantine, sweep::seeds(0..8));
+        assert_passes(protocol, Profile::SustainedByzantine, sweep::long::seeds(0..8));
     }
 }
 
 /// One node is silent, so the quorum needs a replica that is fetching the state over narrow links.
 #[test]
+#[ignore = "slow without optimisation"]
 fn pbft_retransmissions_do_not_starve_a_state_transfer() {
     assert_passes(ProtocolName::Pbft, Profile::SustainedByzantine, [1652]);
 }

@@ -115,10 +115,11 @@ mod tests {
     /// The plan for a safety rule may violate liveness, because it may disable rules that liveness needs, such as the
     /// pre-vote that keeps removed nodes from disrupting the cluster.
     #[test]
+    #[ignore = "slow without optimisation"]
     fn targeted_plans_pass_with_rule_enabled() {
-        for rule in ProtocolName::switchable_rules().step_by(sweep::stride()) {
+        for rule in ProtocolName::switchable_rules().step_by(sweep::long::stride()) {
             let plan = plan(rule);
-            for seed in sweep::seeds(0..10) {
+            for seed in sweep::long::seeds(0..10) {
                 let protocol = ProtocolName::best_for_rule(rule);
                 let nodes = if protocol.is_bft() { 4 } else { 5 };
                 let scenario = generate(protocol, nodes, seed, &plan, SHORTEST_RUN, &[]);

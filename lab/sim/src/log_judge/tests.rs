@@ -197,9 +197,10 @@ fn verdicts_match_exhaustive_search() {
 }
 
 #[test]
+#[ignore = "slow without optimisation"]
 fn larger_clusters_match_exhaustive_search() {
     compare_verdicts(&[5; 4], 3, 1, false);
-    if !crate::sweep::is_full_tier() {
+    if !crate::sweep::long::is_complete() {
         return;
     }
     compare_verdicts(&[4; 3], 3, 3, false);

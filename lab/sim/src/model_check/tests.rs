@@ -54,6 +54,7 @@ fn violating_bounds() -> [(Bounds, &'static str, usize); 10] {
 }
 
 #[test]
+#[ignore = "slow without optimisation"]
 fn search_finds_no_violation_with_all_rules() {
     for bounds in small_bounds() {
         let mut search = Search::new(bounds.clone()).expect("valid bounds");
@@ -80,6 +81,7 @@ fn disabled_rule_yields_shortest_counterexample() {
 
 /// Figure 8 of the Raft paper needs four terms, but no crashes or commands: no-op entries suffice.
 #[test]
+#[ignore = "slow without optimisation"]
 fn figure_8_is_found_within_four_terms() {
     let rules_off = vec![Rule::CommitOwnTermOnly];
     let mut search = Search::new(Bounds { terms: 4, commands: 0, rules_off, ..Bounds::default() }).expect("valid");
@@ -90,6 +92,7 @@ fn figure_8_is_found_within_four_terms() {
 
 /// Dropping idle messages neither hides a violation nor lengthens the path to it.
 #[test]
+#[ignore = "slow without optimisation"]
 fn idle_message_reduction_preserves_results() {
     for (bounds, property, steps) in violating_bounds() {
         let mut search = Search::new(bounds.clone()).expect("valid bounds");
@@ -153,6 +156,7 @@ fn equal_keys_have_equal_successors() {
 /// Nodes with equal projections react identically to every input, however they were reached, so the fields omitted from
 /// the projection are irrelevant.
 #[test]
+#[ignore = "slow without optimisation"]
 fn equal_projections_behave_identically() {
     let config = Bounds { terms: 3, ..Bounds::default() }.raft_config();
     let identity_names = [0, 1, 2];

@@ -156,7 +156,7 @@ fn check_evaluations(run: &AuditedRun) -> Coverage {
 fn check_runs(generate: fn(u64) -> Scenario, expected_situations: &[&str]) {
     let mut coverage = Coverage::new();
     let mut failures = Vec::new();
-    for seed in sweep::seeds(0..300) {
+    for seed in sweep::long::seeds(0..300) {
         let run = AuditedRun::new(&generate(seed));
         let Scenario { protocol, rules_off, .. } = &run.scenario;
         for (name, check) in CHECKS {
@@ -172,6 +172,7 @@ fn check_runs(generate: fn(u64) -> Scenario, expected_situations: &[&str]) {
 }
 
 #[test]
+#[ignore = "slow without optimisation"]
 fn lecture_runs_are_presented_truthfully() {
     let rows = ["prepare", "commit", "signed by", "votes", "promises", "accepts", "ack"];
     let marks = ["mark: Leader", "mark: SnapshotInstalled", "caption: transfer"];
@@ -179,6 +180,7 @@ fn lecture_runs_are_presented_truthfully() {
 }
 
 #[test]
+#[ignore = "slow without optimisation"]
 fn varied_runs_are_presented_truthfully() {
     let membership = ["old", "new", "tally: later epoch", "caption: joint", "caption: later epoch", "row: joint"];
     let manual_timeouts = ["caption: manual timeout", "row: manual timeout"];

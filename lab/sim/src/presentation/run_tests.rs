@@ -59,6 +59,7 @@ fn faulty_run() -> Vec<Record> {
 }
 
 #[test]
+#[ignore = "slow without optimisation"]
 fn trace_round_trips_with_complete_causal_chains() {
     let records = faulty_run();
     assert!(records.len() > 1_000, "{} records", records.len());

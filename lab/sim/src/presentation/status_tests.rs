@@ -31,6 +31,7 @@ fn faulty_run(protocol: &str) -> Run {
 
 /// The expected views come from the nodes of a second run, which records nothing.
 #[test]
+#[ignore = "slow without optimisation"]
 fn view_at_any_cursor_equals_node_state() {
     for protocol in PROTOCOLS {
         let mut recorded = faulty_run(protocol);

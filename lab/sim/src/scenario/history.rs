@@ -249,7 +249,7 @@ mod tests {
 
     #[test]
     fn offered_run_ends_in_the_given_logs() {
-        for seed in sweep::seeds(0..1_000) {
+        for seed in sweep::long::seeds(0..1_000) {
             let mut rng = Rng::new(seed, 0);
             let (nodes, history) = loop {
                 let nodes = random_logs(&mut rng, 1 + (seed % 7) as u32);
@@ -309,7 +309,7 @@ mod tests {
     fn generated_states_are_never_impossible() {
         let plan = FaultPlan { drop_ppm: 100_000, crashes: 12, partitions: 6, timeouts: 12, ..FaultPlan::default() };
         let mut diverged_states = 0;
-        for seed in sweep::seeds(0..100) {
+        for seed in sweep::long::seeds(0..100) {
             let node_count = [5, 3, 7, 4][(seed % 4) as usize];
             let mut run = Run::new(&generate(ProtocolName::Raft, node_count, seed, &plan, SHORTEST_RUN, &[])).unwrap();
             run.set_recording(false);
@@ -325,6 +325,6 @@ mod tests {
                 diverged_states += u32::from(nodes.iter().any(|node| !longest.starts_with(&node.log)));
             }
         }
-        assert!(diverged_states > 0 || !sweep::is_full_tier(), "no run has conflicting entries");
+        assert!(diverged_states > 0 || !sweep::long::is_complete(), "no run has conflicting entries");
     }
 }

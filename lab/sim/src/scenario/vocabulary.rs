@@ -160,11 +160,12 @@ mod tests {
 
     /// A protocol must list every counter that its runs increment.
     #[test]
+    #[ignore = "slow without optimisation"]
     fn runs_increment_only_declared_counters() {
         for protocol in ProtocolName::ALL {
             let profile = if protocol.is_bft() { Profile::Byzantine } else { Profile::Heavy };
             let mut total_coverage = Coverage::default();
-            for seed in crate::sweep::seeds(0..6) {
+            for seed in crate::sweep::long::seeds(0..6) {
                 let scenario = generate(protocol, 5, seed, &profile.plan(), SHORTEST_RUN, &[]);
                 total_coverage.add(&explore(&scenario).expect("valid scenario").coverage);
             }
@@ -176,6 +177,7 @@ mod tests {
 
     /// A scenario cannot hold or wait for a message that matches none of its protocol's kinds.
     #[test]
+    #[ignore = "slow without optimisation"]
     fn every_message_matches_a_declared_kind() {
         for protocol in ProtocolName::ALL {
             let profile = if protocol.is_bft() { Profile::Byzantine } else { Profile::Heavy };

@@ -133,7 +133,7 @@ fn run_with_faults(simulation: &mut Simulation, seed: u64, until: Time, mut obse
 #[test]
 fn folded_records_match_world_view_after_every_event() {
     let mut coverage = Coverage::default();
-    for seed in sweep::seeds(0..80) {
+    for seed in sweep::long::seeds(0..80) {
         let mut view = View::default();
         let mut simulation = new_simulation(seed);
         run_with_faults(&mut simulation, seed, Time(20_000_000), |simulation| {
@@ -150,7 +150,7 @@ fn folded_records_match_world_view_after_every_event() {
     }
     let Coverage { crashes, restarts, pauses, lost_writes, lost_disks, duplicated, reordered, joint, .. } = coverage;
     let counters = [crashes, restarts, pauses, lost_writes, lost_disks, duplicated, reordered, joint];
-    assert!(!sweep::is_full_tier() || counters.iter().all(|count| *count > 0), "{coverage:?}");
+    assert!(!sweep::long::is_complete() || counters.iter().all(|count| *count > 0), "{coverage:?}");
 }
 
 fn describe_difference(fold: &View, world: &View) -> String {
@@ -362,7 +362,7 @@ fn random_faults_preserve_safety_and_linearizability() {
         assert_eq!(verdict, linearizable::Verdict::Linearizable, "seed {seed}");
         coverage.add(simulation.coverage());
     }
-    assert!(!sweep::is_full_tier() || coverage.commits > 1_000 && coverage.operations_ok > 1_000, "{coverage:?}");
+    assert!(!sweep::is_complete() || coverage.commits > 1_000 && coverage.operations_ok > 1_000, "{coverage:?}");
 }
 
 #[test]

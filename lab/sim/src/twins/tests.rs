@@ -38,10 +38,11 @@ fn small_spaces_are_enumerated_and_large_sampled() {
 }
 
 #[test]
+#[ignore = "slow without optimisation"]
 fn twins_preserve_agreement_with_all_rules() {
     for protocol in [ProtocolName::HotStuff, ProtocolName::Pbft] {
         for views in [1, 2, 6, MANY_VIEWS] {
-            let report = enumerate_scenarios(protocol, &[], views, sweep::cases(MAX_SCENARIOS));
+            let report = enumerate_scenarios(protocol, &[], views, sweep::long::cases(MAX_SCENARIOS));
             assert_eq!(report.first_violation, None, "{} {views}", protocol.name());
         }
     }
@@ -49,13 +50,14 @@ fn twins_preserve_agreement_with_all_rules() {
         ProtocolName::HotStuff,
         &[Rule::HotStuffTimeoutCertificates],
         MANY_VIEWS,
-        sweep::cases(MAX_SCENARIOS),
+        sweep::long::cases(MAX_SCENARIOS),
     );
     assert_eq!(without_certificates.first_violation, None);
 }
 
 /// Timeout certificates are off too, because they enforce at the leader what these rules enforce at a voter.
 #[test]
+#[ignore = "slow without optimisation"]
 fn twins_break_hotstuff_without_safety_rules() {
     for rule in [Rule::HotStuffSafeNode, Rule::HotStuffConsecutiveViews] {
         let report = enumerate_scenarios(
@@ -69,6 +71,7 @@ fn twins_break_hotstuff_without_safety_rules() {
 }
 
 #[test]
+#[ignore = "slow without optimisation"]
 fn enumeration_is_deterministic() {
     let rules_off = [Rule::HotStuffSafeNode, Rule::HotStuffTimeoutCertificates];
     let run = || enumerate_scenarios(ProtocolName::HotStuff, &rules_off, MANY_VIEWS, MAX_SCENARIOS);

@@ -193,10 +193,15 @@ async fn slow_burst_is_applied_once(protocol: ProtocolKind) {
     assert_eq!(counts, Vec::from_iter(2..152));
 }
 
-under_each_protocol!(blocked_machines_keep_committing, slow_burst_is_applied_once);
+under_each_protocol!(
+    #[ignore = "waits for timeouts or restarts"]
+    blocked_machines_keep_committing,
+    slow_burst_is_applied_once
+);
 
 /// The runtime has a single thread.
 #[tokio::test]
+#[ignore = "waits for timeouts or restarts"]
 async fn save_and_restore_do_not_block_runtime() {
     let (mut cluster, gate) = start_gated_cluster(ProtocolKind::Raft, 1).await;
     gate.close_for(Call::Save);
@@ -218,6 +223,7 @@ async fn save_and_restore_do_not_block_runtime() {
 }
 
 #[tokio::test]
+#[ignore = "waits for timeouts or restarts"]
 async fn queued_reads_are_bounded_and_cancelled() {
     let (cluster, gate) = start_gated_cluster(ProtocolKind::Raft, 1).await;
     let node = cluster.node(0);
@@ -247,6 +253,7 @@ async fn queued_reads_are_bounded_and_cancelled() {
 }
 
 #[tokio::test]
+#[ignore = "waits for timeouts or restarts"]
 async fn hung_machine_is_reported_and_blocks_restart() {
     let (mut cluster, gate) = start_gated_cluster(ProtocolKind::Raft, 1).await;
     let node = cluster.node(0).handle();
@@ -277,6 +284,7 @@ async fn hung_machine_is_reported_and_blocks_restart() {
 }
 
 #[tokio::test]
+#[ignore = "waits for timeouts or restarts"]
 async fn blocked_hook_does_not_block_node() {
     let (mut cluster, gate) = start_gated_cluster(ProtocolKind::Raft, 1).await;
     cluster.kill(0).await;
@@ -290,6 +298,7 @@ async fn blocked_hook_does_not_block_node() {
 }
 
 #[tokio::test]
+#[ignore = "waits for timeouts or restarts"]
 async fn failed_save_of_frozen_copy_keeps_log() {
     #[derive(Default)]
     struct FailingCopy {

@@ -42,6 +42,7 @@ impl Snapshotter for Counter {
 }
 
 #[tokio::test]
+#[ignore = "waits for timeouts or restarts"]
 async fn differing_snapshots_are_reported_and_corrected() {
     let seed_increment = Arc::new(AtomicU8::new(1));
     let new_counter = {
@@ -72,25 +73,29 @@ async fn differing_snapshots_are_reported_and_corrected() {
     assert_eq!(cluster.node(3).propose(()).await.unwrap().output, 131);
 }
 
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "takes a minute, and an overloaded machine changes views"]
-async fn slow_checkpoints_keep_view() {
-    for protocol in [ProtocolKind::Pbft, ProtocolKind::Hybrid] {
-        let save_delay_ms = Arc::new(AtomicU64::new(0));
-        let shared_save_ms = Arc::clone(&save_delay_ms);
-        let new_counter = move || Counter { save_delay_ms: Arc::clone(&shared_save_ms), ..Counter::default() };
-        let cluster = TestCluster::start(protocol, 4, new_counter).await.unwrap();
-        cluster.node(0).propose(()).await.unwrap();
-        let term = cluster.node(0).status().await.unwrap().term;
+mod nightly {
+    use super::*;
 
-        save_delay_ms.store(2_000, Relaxed);
-        let propose = async |number: u16| {
-            tokio::time::sleep(Duration::from_millis(8) * number.into()).await;
-            let node = cluster.node(usize::from(number) % 4).with_timeout(Duration::from_secs(60));
-            node.propose(()).await.unwrap();
-        };
-        join_all((0..1_500).map(propose)).await;
-        save_delay_ms.store(0, Relaxed);
-        assert_eq!(cluster.node(0).status().await.unwrap().term, term, "{protocol:?}");
+    #[tokio::test(flavor = "multi_thread")]
+    #[ignore = "takes a minute, and an overloaded machine changes views"]
+    async fn slow_checkpoints_keep_view() {
+        for protocol in [ProtocolKind::Pbft, ProtocolKind::Hybrid] {
+            let save_delay_ms = Arc::new(AtomicU64::new(0));
+            let shared_save_ms = Arc::clone(&save_delay_ms);
+            let new_counter = move || Counter { save_delay_ms: Arc::clone(&shared_save_ms), ..Counter::default() };
+            let cluster = TestCluster::start(protocol, 4, new_counter).await.unwrap();
+            cluster.node(0).propose(()).await.unwrap();
+            let term = cluster.node(0).status().await.unwrap().term;
+
+            save_delay_ms.store(2_000, Relaxed);
+            let propose = async |number: u16| {
+                tokio::time::sleep(Duration::from_millis(8) * number.into()).await;
+                let node = cluster.node(usize::from(number) % 4).with_timeout(Duration::from_secs(60));
+                node.propose(()).await.unwrap();
+            };
+            join_all((0..1_500).map(propose)).await;
+            save_delay_ms.store(0, Relaxed);
+            assert_eq!(cluster.node(0).status().await.unwrap().term, term, "{protocol:?}");
+        }
     }
 }

@@ -192,10 +192,14 @@ async fn damaged_node_keeps_writes_or_names_remedy(protocol: ProtocolKind) {
     }
 }
 
-under_each_protocol!(damaged_node_keeps_writes_or_names_remedy);
+under_each_protocol!(
+    #[ignore = "waits for timeouts or restarts"]
+    damaged_node_keeps_writes_or_names_remedy
+);
 
 /// The first node's configuration lists only itself, and the hole hides the entries that added its peers.
 #[tokio::test]
+#[ignore = "waits for timeouts or restarts"]
 async fn repair_depends_on_stored_membership() {
     for has_peer in [true, false] {
         let mut cluster = TestCluster::start(ProtocolKind::Raft, 1, Bank::default).await.unwrap();

@@ -43,9 +43,13 @@ async fn differing_node_stops_and_recovers(protocol: ProtocolKind) {
     }
 }
 
-under_each_protocol!(differing_node_stops_and_recovers);
+under_each_protocol!(
+    #[ignore = "waits for timeouts or restarts"]
+    differing_node_stops_and_recovers
+);
 
 #[tokio::test]
+#[ignore = "waits for timeouts or restarts"]
 async fn new_rule_serves_no_read_from_old_commands() {
     for nodes in [1, 3] {
         let mut cluster = TestCluster::start(Raft, nodes, Queue::<1000>::default).await.unwrap();
@@ -62,6 +66,7 @@ async fn new_rule_serves_no_read_from_old_commands() {
 }
 
 #[tokio::test]
+#[ignore = "waits for timeouts or restarts"]
 async fn divergence_names_the_undecodable_command() {
     #[derive(Default, Serialize, Deserialize)]
     struct Flags(u64);
@@ -76,6 +81,7 @@ async fn divergence_names_the_undecodable_command() {
 }
 
 #[tokio::test]
+#[ignore = "waits for timeouts or restarts"]
 async fn operator_can_accept_other_results() {
     let mut cluster = TestCluster::start(Raft, 1, Queue::<1000>::default).await.unwrap();
     cluster.node(0).propose(50).await.unwrap();
@@ -91,6 +97,7 @@ async fn operator_can_accept_other_results() {
 }
 
 #[tokio::test]
+#[ignore = "waits for timeouts or restarts"]
 async fn without_agreeing_quorum_no_node_serves() {
     let mut cluster = TestCluster::start(Raft, 2, Queue::<1000>::default).await.unwrap();
     let divergent = cluster.restart_as(1, Queue::<10>::default).await.unwrap();
@@ -106,6 +113,7 @@ async fn without_agreeing_quorum_no_node_serves() {
 }
 
 #[tokio::test]
+#[ignore = "waits for timeouts or restarts"]
 async fn observer_with_other_initial_state_stops_and_recovers() {
     let mut cluster = TestCluster::start(Raft, 1, Queue::<1000>::default).await.unwrap();
     cluster.node(0).propose(1).await.unwrap();
@@ -141,6 +149,7 @@ impl Snapshotter for FileBackedQueue {
 }
 
 #[tokio::test]
+#[ignore = "waits for timeouts or restarts"]
 async fn retire_applies_once_and_rejects_other_results() {
     let dir = tempfile::tempdir().unwrap();
     let backup = dir.path().join("backup");
@@ -177,6 +186,7 @@ async fn retire_applies_once_and_rejects_other_results() {
 }
 
 #[tokio::test]
+#[ignore = "waits for timeouts or restarts"]
 async fn state_in_file_is_applied_once_and_outputs_are_compared() {
     let file = tempfile::NamedTempFile::new().unwrap();
     let path = file.path().to_owned();
@@ -191,6 +201,7 @@ async fn state_in_file_is_applied_once_and_outputs_are_compared() {
 }
 
 #[tokio::test]
+#[ignore = "waits for timeouts or restarts"]
 async fn byzantine_voter_cannot_stop_the_others() {
     #[derive(Serialize, Deserialize)]
     struct Forged<const VERSION: u32>;

@@ -132,6 +132,7 @@ impl_queue_machine!(CorrectedRefund, |state, cents: u64| -> () { state.0 = Some(
 
 /// Both the logged checks and the node's own record cover the state that cannot be saved.
 #[tokio::test]
+#[ignore = "waits for timeouts or restarts"]
 async fn corrected_serialization_replays_the_log() {
     for protocol in [ProtocolKind::Raft, ProtocolKind::Pbft] {
         let mut cluster = start_confirmed_cluster(protocol, LastRefund::default).await;
@@ -233,16 +234,19 @@ mod window_stays_open_for_repair {
     use super::{ProtocolKind, window_stays_open_for_repair};
 
     #[tokio::test]
+    #[ignore = "waits for timeouts or restarts"]
     async fn pbft() {
         window_stays_open_for_repair(ProtocolKind::Pbft).await;
     }
 
     #[tokio::test]
+    #[ignore = "waits for timeouts or restarts"]
     async fn hotstuff() {
         window_stays_open_for_repair(ProtocolKind::HotStuff).await;
     }
 
     #[tokio::test]
+    #[ignore = "waits for timeouts or restarts"]
     async fn hybrid() {
         window_stays_open_for_repair(ProtocolKind::Hybrid).await;
     }

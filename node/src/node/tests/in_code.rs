@@ -114,6 +114,7 @@ async fn check_growth_and_restart(protocol: ProtocolKind) {
 }
 
 #[tokio::test]
+#[ignore = "waits for timeouts or restarts"]
 async fn cluster_from_pem_grows_and_restarts() {
     for protocol in ProtocolKind::ALL {
         check_growth_and_restart(protocol).await;

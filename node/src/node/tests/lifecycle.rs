@@ -14,6 +14,7 @@ use crate::testing::TestCluster;
 use crate::{Context, Node, NodeError, SnapshotError, Snapshotter, Stall, StateMachine, StoreError};
 
 #[tokio::test]
+#[ignore = "waits for timeouts or restarts"]
 async fn removed_node_reports_that_it_is_not_a_member() {
     let cases = [(Raft, false), (Raft, true), (Paxos, false), (Paxos, true), (Pbft, false)];
     join_all(cases.map(async |(protocol, removes_leader)| {

@@ -112,9 +112,15 @@ async fn single_node_runs_supported_operations(protocol: ProtocolKind) {
     }
 }
 
-under_each_protocol!(ready_only_after_catching_up, follower_changes_voters, single_node_runs_supported_operations);
+under_each_protocol!(
+    #[ignore = "waits for timeouts or restarts"]
+    ready_only_after_catching_up,
+    follower_changes_voters,
+    single_node_runs_supported_operations
+);
 
 #[tokio::test]
+#[ignore = "waits for timeouts or restarts"]
 async fn follower_adds_and_removes_observer() {
     for protocol in [Raft, Paxos] {
         let mut cluster = start_bank_cluster(protocol).await;
@@ -141,6 +147,7 @@ async fn follower_adds_and_removes_observer() {
 
 /// The old quorum needs the removed voter, so the call must not return before the change is in effect.
 #[tokio::test]
+#[ignore = "waits for timeouts or restarts"]
 async fn removed_voter_may_stop_at_once() {
     for protocol in [Raft, Paxos] {
         let mut cluster = TestCluster::start(protocol, 2, Bank::default).await.unwrap();
@@ -153,6 +160,7 @@ async fn removed_voter_may_stop_at_once() {
 }
 
 #[tokio::test]
+#[ignore = "waits for timeouts or restarts"]
 async fn leader_rejects_administration_by_non_voters() {
     for protocol in [Raft, Paxos] {
         let mut cluster = TestCluster::start(protocol, 1, Bank::default).await.unwrap();
@@ -182,6 +190,7 @@ async fn leader_rejects_administration_by_non_voters() {
 
 /// The node sees nothing from the leader once it is removed, so only a follower can confirm the outcome.
 #[tokio::test]
+#[ignore = "waits for timeouts or restarts"]
 async fn removed_node_learns_outcome_without_leader() {
     let cluster = start_bank_cluster(Raft).await;
     let leader = cluster.leader().await.unwrap();
@@ -197,6 +206,7 @@ async fn removed_node_learns_outcome_without_leader() {
 }
 
 #[tokio::test]
+#[ignore = "waits for timeouts or restarts"]
 async fn follower_transfers_leadership_under_load() {
     let cluster = start_bank_cluster(Raft).await;
     let leader = cluster.leader().await.unwrap();
@@ -217,6 +227,7 @@ async fn follower_transfers_leadership_under_load() {
 }
 
 #[tokio::test]
+#[ignore = "waits for timeouts or restarts"]
 async fn view_changes_count_as_elections() {
     for protocol in [ProtocolKind::Pbft, ProtocolKind::HotStuff, ProtocolKind::Hybrid] {
         let mut cluster = start_bank_cluster(protocol).await;
@@ -230,6 +241,7 @@ async fn view_changes_count_as_elections() {
 }
 
 #[tokio::test]
+#[ignore = "waits for timeouts or restarts"]
 async fn metrics_follow_node_until_it_stops() {
     let mut cluster = TestCluster::start(Raft, 1, Bank::default).await.unwrap();
     let mut registry = Registry::default();
@@ -255,6 +267,7 @@ async fn metrics_follow_node_until_it_stops() {
 }
 
 #[tokio::test]
+#[ignore = "waits for timeouts or restarts"]
 async fn requests_open_spans() {
     struct SpanNames(Arc<Mutex<Vec<&'static str>>>);
 

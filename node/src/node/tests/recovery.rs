@@ -130,6 +130,7 @@ async fn survivor_adds_votes_of_another(protocol: ProtocolKind) {
 }
 
 under_each_protocol!(
+    #[ignore = "waits for timeouts or restarts"]
     one_survivor_recovers_cluster,
     survivor_adds_votes_of_another,
     backup_under_load_has_completed_commands
@@ -137,6 +138,7 @@ under_each_protocol!(
 
 /// Three of six voters survive. Each has voted in the first instance, in a round that equals its ID.
 #[test]
+#[ignore = "waits for timeouts or restarts"]
 fn paxos_survivors_combine_stored_votes() {
     let dir = tempfile::tempdir().unwrap();
     let plan = ClusterPlan { protocol: Paxos, nodes: 6, ..ClusterPlan::default() };
@@ -172,6 +174,7 @@ fn paxos_survivors_combine_stored_votes() {
 
 /// An old member returns, and finds the recovered cluster at the addresses of its peers.
 #[tokio::test]
+#[ignore = "waits for timeouts or restarts"]
 async fn old_member_cannot_reach_restored_cluster() {
     let dir = tempfile::tempdir().unwrap();
     let backup_path = dir.path().join("backup");
@@ -194,6 +197,7 @@ async fn old_member_cannot_reach_restored_cluster() {
 }
 
 #[tokio::test]
+#[ignore = "waits for timeouts or restarts"]
 async fn restore_rejects_wrong_config_and_damaged_backup() {
     #[derive(serde::Serialize, serde::Deserialize)]
     struct OtherMachine;
@@ -243,6 +247,7 @@ async fn restore_rejects_wrong_config_and_damaged_backup() {
 }
 
 #[tokio::test]
+#[ignore = "waits for timeouts or restarts"]
 async fn guide_recovers_from_one_survivor() -> Result<(), Box<dyn std::error::Error>> {
     let guide = include_str!("../../../../docs/how-to/operate-an-application.md");
     for block in guide.split("```rust\n").skip(1) {

@@ -370,6 +370,7 @@ async fn raft_records_reveal_no_data() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "waits for timeouts or restarts"]
 async fn pbft_records_reveal_no_data() {
     let audit = audit_full_life(ProtocolKind::Pbft).await;
     audit.assert_has_seen(&["PrePrepare", "Commit", "ViewChange", "NewView", "Chunk", "Replied", "signature"]);
@@ -377,6 +378,7 @@ async fn pbft_records_reveal_no_data() {
 
 /// The page joins a vote to its batch by the hash, which it recomputes from the redacted batch.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "waits for timeouts or restarts"]
 async fn votes_name_labelled_batches_in_every_protocol() {
     use quorumscope_core::protocols::{hotstuff, hybrid};
 
@@ -484,6 +486,7 @@ async fn read_only_node_ignores_cuts() {
 
 /// The relay reads nothing, and asks for the node's state until the queue overflows. Commands would take longer.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "waits for timeouts or restarts"]
 async fn stalled_relay_gets_a_gap_and_blocks_no_command() {
     let (cluster, mut node, listener) = play_relay(true).await;
     // These make the states large enough to fill the kernel's send buffer too.

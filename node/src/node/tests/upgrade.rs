@@ -63,6 +63,7 @@ impl<const FORMAT: u8, const VERSION: u32> Snapshotter for Versioned<FORMAT, VER
 }
 
 #[tokio::test]
+#[ignore = "waits for timeouts or restarts"]
 async fn byzantine_snapshot_format_changes_only_with_version() {
     let mut cluster = start_confirmed_cluster(Pbft, Versioned::<1, 1>::default).await;
     let error = cluster.restart_as(3, Versioned::<2, 1>::default).await.unwrap_err().to_string();
@@ -92,6 +93,7 @@ async fn byzantine_snapshot_format_changes_only_with_version() {
 }
 
 #[tokio::test]
+#[ignore = "waits for timeouts or restarts"]
 async fn raft_snapshot_format_may_differ_between_nodes() {
     let mut cluster = start_confirmed_cluster(Raft, Versioned::<1, 1>::default).await;
     cluster.node(0).propose(()).await.unwrap();
@@ -101,6 +103,7 @@ async fn raft_snapshot_format_may_differ_between_nodes() {
 
 /// The old cluster's second voter never runs version 2, and must not delay it in the new cluster.
 #[tokio::test]
+#[ignore = "waits for timeouts or restarts"]
 async fn restore_keeps_version_and_forgets_voters() {
     for protocol in [Raft, Pbft] {
         let dir = tempfile::tempdir().unwrap();
@@ -121,6 +124,7 @@ async fn restore_keeps_version_and_forgets_voters() {
 }
 
 #[tokio::test]
+#[ignore = "waits for timeouts or restarts"]
 async fn snapshot_at_shutdown_avoids_replay_after_upgrade() {
     #[derive(Default, Serialize, Deserialize)]
     struct Rejecting(Queue);
@@ -142,6 +146,7 @@ async fn snapshot_at_shutdown_avoids_replay_after_upgrade() {
 }
 
 #[tokio::test]
+#[ignore = "waits for timeouts or restarts"]
 async fn start_rejects_unsupported_versions() {
     let mut cluster = TestCluster::start(Raft, 1, Versioned::<1, 1>::default).await.unwrap();
     cluster.node(0).propose(()).await.unwrap();
@@ -158,6 +163,7 @@ async fn start_rejects_unsupported_versions() {
 }
 
 #[tokio::test]
+#[ignore = "waits for timeouts or restarts"]
 async fn new_member_replays_old_rules_until_old_voter_leaves() {
     for protocol in [Raft, Pbft] {
         let mut cluster = TestCluster::start(protocol, 1, v1::Queue::default).await.unwrap();
@@ -174,6 +180,7 @@ async fn new_member_replays_old_rules_until_old_voter_leaves() {
 }
 
 #[tokio::test]
+#[ignore = "waits for timeouts or restarts"]
 async fn addition_without_new_version_stops_old_voter_until_upgraded() {
     #[derive(Default, Serialize, Deserialize)]
     struct Unversioned(Queue);
@@ -195,6 +202,7 @@ async fn addition_without_new_version_stops_old_voter_until_upgraded() {
 }
 
 #[tokio::test]
+#[ignore = "waits for timeouts or restarts"]
 async fn reordered_variants_keep_their_meaning() {
     #[derive(Serialize, Deserialize)]
     enum Reordered {
@@ -218,6 +226,7 @@ async fn reordered_variants_keep_their_meaning() {
 }
 
 #[tokio::test]
+#[ignore = "waits for timeouts or restarts"]
 async fn expiry_reports_its_outputs_and_version() {
     #[derive(Default, Serialize, Deserialize)]
     struct Lease(Option<(String, u64)>);
@@ -253,6 +262,7 @@ async fn expiry_reports_its_outputs_and_version() {
 
 /// The release has not raised its version, and the three old voters skip the command.
 #[tokio::test]
+#[ignore = "waits for timeouts or restarts"]
 async fn command_that_quorum_skips_is_not_acknowledged() {
     #[derive(Serialize, Deserialize)]
     #[serde(tag = "type")]

@@ -39,6 +39,7 @@ fn deadline_record(sequence: u64, time: Time) -> Record {
 
 /// The test plays the relay, because a real one would correct wrong times.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "runs nodes behind the relay"]
 async fn daemon_records_count_from_relay_epoch() {
     let directory = tempfile::tempdir().unwrap();
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -74,6 +75,7 @@ async fn daemon_records_count_from_relay_epoch() {
 
 /// A node's clock may be wrong in either direction, and a tab may send any time.
 #[tokio::test]
+#[ignore = "runs nodes behind the relay"]
 async fn relay_replaces_implausible_record_times() {
     let directory = tempfile::tempdir().unwrap();
     let mut cluster = Daemon::describe(&first_node_config(directory.path()));
@@ -98,6 +100,7 @@ async fn relay_replaces_implausible_record_times() {
 
 /// Until the host names the cluster, the relay does not know the epoch and cannot judge a time.
 #[tokio::test]
+#[ignore = "runs nodes behind the relay"]
 async fn relay_keeps_record_times_until_epoch_is_known() {
     let directory = tempfile::tempdir().unwrap();
     let cluster = Daemon::describe(&first_node_config(directory.path()));

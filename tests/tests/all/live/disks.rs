@@ -13,6 +13,7 @@ use quorumscope_server::{Daemon, Host, HostSettings};
 use super::harness::{TestRelay, Watcher, test_tokens, with_timeout};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "runs nodes behind the relay"]
 async fn cluster_with_data_dir_survives_restart() {
     let dir = tempfile::tempdir().unwrap();
     let start_host = |relay: &TestRelay, nodes| {
@@ -45,6 +46,7 @@ async fn cluster_with_data_dir_survives_restart() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "runs nodes behind the relay"]
 async fn watched_daemons_are_read_only() {
     let dir = tempfile::tempdir().unwrap();
     // Below the ephemeral ports of Linux and macOS, and used by no other test.

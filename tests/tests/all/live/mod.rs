@@ -18,6 +18,7 @@ use quorumscope_lab::view::Liveness;
 use harness::{TestRelay, Watcher};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "runs nodes behind the relay"]
 async fn killed_leader_is_replaced_and_rejoins() {
     let relay = TestRelay::start().await;
     let host = relay.start_host(3);
@@ -61,6 +62,7 @@ async fn killed_leader_is_replaced_and_rejoins() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "runs nodes behind the relay"]
 async fn late_observer_receives_current_node_status() {
     let relay = TestRelay::start().await;
     let host = relay.start_host(3);
@@ -78,6 +80,7 @@ async fn late_observer_receives_current_node_status() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "runs nodes behind the relay"]
 async fn partitioned_leader_is_replaced_and_rejoins() {
     let relay = TestRelay::start().await;
     let host = relay.start_host(3);
@@ -109,6 +112,7 @@ async fn partitioned_leader_is_replaced_and_rejoins() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "runs nodes behind the relay"]
 async fn paused_leader_steps_down_on_resume() {
     let relay = TestRelay::start().await;
     let host = relay.start_host(3);
@@ -131,6 +135,7 @@ async fn paused_leader_steps_down_on_resume() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "runs nodes behind the relay"]
 async fn invalid_commands_return_error_codes() {
     let relay = TestRelay::start().await;
     let mut hostless_watcher = Watcher::controller(&relay).await;

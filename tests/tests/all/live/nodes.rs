@@ -64,6 +64,7 @@ async fn assert_shutdown_starts_new_term(mut nodes: Vec<(NodeId, Node)>) {
 
 /// Another node leads as soon as the leader has stopped, without an election timeout.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "runs nodes behind the relay"]
 async fn shutdown_transfers_leadership() {
     let relay = TestRelay::start().await;
     assert_shutdown_starts_new_term((1..=3).map(NodeId).map(|node| (node, start_node(&relay, node))).collect()).await;
@@ -72,6 +73,7 @@ async fn shutdown_transfers_leadership() {
 
 /// An observer has the whole log but no vote, so leadership must not be transferred to it.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "runs nodes behind the relay"]
 async fn shutdown_transfer_skips_observers() {
     let relay = TestRelay::start().await;
     let nodes: Vec<(NodeId, Node)> = (1..=4).map(NodeId).map(|node| (node, start_node(&relay, node))).collect();

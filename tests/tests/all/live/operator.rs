@@ -47,6 +47,7 @@ fn removing(node: NodeId) -> MembershipChange {
 
 /// Rejected membership changes are reported too.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "runs nodes behind the relay"]
 async fn removed_voter_rejoins_as_learner_and_is_promoted() {
     let relay = TestRelay::start().await;
     let host = relay.start_host(3);
@@ -89,6 +90,7 @@ async fn removed_voter_rejoins_as_learner_and_is_promoted() {
 
 /// A spare node runs from the start, and is shown as a non-member until it is added.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "runs nodes behind the relay"]
 async fn spare_node_joins_only_when_added() {
     let relay = TestRelay::start().await;
     let host = relay.start_host_with_spares(3, 1);
@@ -123,6 +125,7 @@ async fn spare_node_joins_only_when_added() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "runs nodes behind the relay"]
 async fn reads_complete_without_log_entries() {
     let relay = TestRelay::start().await;
     let host = relay.start_host(3);

@@ -54,27 +54,32 @@ async fn assert_survives_crash_and_partition(protocol: ProtocolKind) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "runs nodes behind the relay"]
 async fn paxos_survives_crash_and_partition() {
     assert_survives_crash_and_partition(ProtocolKind::Paxos).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "runs nodes behind the relay"]
 async fn pbft_survives_crash_and_partition() {
     assert_survives_crash_and_partition(ProtocolKind::Pbft).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "runs nodes behind the relay"]
 async fn hotstuff_survives_crash_and_partition() {
     assert_survives_crash_and_partition(ProtocolKind::HotStuff).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "runs nodes behind the relay"]
 async fn hybrid_survives_crash_and_partition() {
     assert_survives_crash_and_partition(ProtocolKind::Hybrid).await;
 }
 
 /// If the second run reused its request numbers, the replicas would confirm its write with the first run's reply.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "runs nodes behind the relay"]
 async fn pbft_executes_new_writes_after_a_host_restart() {
     let dir = tempfile::tempdir().unwrap();
     for value in ["1", "2"] {

@@ -14,6 +14,7 @@ use super::harness::{TestConnection, TestRelay, Watcher, test_tokens, with_timeo
 const N1: NodeId = NodeId(1);
 
 #[tokio::test]
+#[ignore = "runs nodes behind the relay"]
 async fn wrong_token_room_and_endpoint_are_indistinguishable() {
     let relay = TestRelay::start().await;
     for (url, role, token) in [
@@ -29,6 +30,7 @@ async fn wrong_token_room_and_endpoint_are_indistinguishable() {
 }
 
 #[tokio::test]
+#[ignore = "runs nodes behind the relay"]
 async fn relay_rejects_foreign_origin_and_dns_rebinding() {
     let relay = TestRelay::start().await;
     for (name, value) in [("Origin", "http://evil.example"), ("Origin", "null"), ("Host", "evil.example:80")] {
@@ -47,6 +49,7 @@ async fn relay_rejects_foreign_origin_and_dns_rebinding() {
 }
 
 #[tokio::test]
+#[ignore = "runs nodes behind the relay"]
 async fn invalid_frame_closes_only_its_connection() {
     let relay = TestRelay::start().await;
     let mut host = connect_fake_host(&relay).await;
@@ -88,6 +91,7 @@ async fn invalid_frame_closes_only_its_connection() {
 }
 
 #[tokio::test]
+#[ignore = "runs nodes behind the relay"]
 async fn relay_reports_rate_limit() {
     let relay = TestRelay::start().await;
     let mut connection = TestConnection::join(&relay.live_url(), Role::Observer, &test_tokens().observer).await;
@@ -102,6 +106,7 @@ async fn relay_reports_rate_limit() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "runs nodes behind the relay"]
 async fn slow_observer_resyncs_without_blocking_others() {
     let relay = TestRelay::start().await;
     let _host = connect_fake_host(&relay).await;
@@ -150,6 +155,7 @@ async fn slow_observer_resyncs_without_blocking_others() {
 }
 
 #[tokio::test]
+#[ignore = "runs nodes behind the relay"]
 async fn relay_bounces_undeliverable_and_rejects_spoofed_records() {
     let relay = TestRelay::start().await;
     let _host = connect_fake_host(&relay).await;
@@ -171,6 +177,7 @@ async fn relay_bounces_undeliverable_and_rejects_spoofed_records() {
 }
 
 #[tokio::test]
+#[ignore = "runs nodes behind the relay"]
 async fn duplicate_node_is_rejected_while_first_is_connected() {
     let relay = TestRelay::start().await;
     let mut first = TestConnection::join(&relay.peer_url(), Role::Node(N1), &test_tokens().node).await;

@@ -95,6 +95,7 @@ fn guest_identity(byte: u8) -> (Credential, Key) {
 
 /// Covers a wrong token, another node's grant, a full relay and a shutdown.
 #[tokio::test]
+#[ignore = "runs nodes behind the relay"]
 async fn relay_reports_distinct_close_reasons() {
     let (url, stop) = start_switch(8).await;
     assert_eq!(
@@ -118,6 +119,7 @@ async fn relay_reports_distinct_close_reasons() {
 }
 
 #[tokio::test]
+#[ignore = "runs nodes behind the relay"]
 async fn only_newer_incarnation_replaces_connection() {
     let (url, _stop) = start_switch(8).await;
     let mut host = SwitchClient::join(&url, host_identity()).await;
@@ -139,6 +141,7 @@ async fn only_newer_incarnation_replaces_connection() {
 }
 
 #[tokio::test]
+#[ignore = "runs nodes behind the relay"]
 async fn guest_is_rate_limited_and_reaches_only_host() {
     let (url, _stop) = start_switch(8).await;
     let mut host = SwitchClient::join(&url, host_identity()).await;
@@ -160,6 +163,7 @@ async fn guest_is_rate_limited_and_reaches_only_host() {
 }
 
 #[tokio::test]
+#[ignore = "runs nodes behind the relay"]
 async fn stalled_follower_does_not_block_bulletins() {
     let (url, _stop) = start_switch(8).await;
     let mut host = SwitchClient::join(&url, host_identity()).await;

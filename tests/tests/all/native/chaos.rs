@@ -13,6 +13,7 @@ use serde_json::json;
 use super::{binary, raft_plan};
 
 #[test]
+#[ignore = "starts the executable"]
 fn faults_preserve_linearizability_and_durability() {
     let length = Duration::ZERO;
     let hold_time = Duration::from_millis(400);
@@ -24,17 +25,7 @@ fn faults_preserve_linearizability_and_durability() {
 }
 
 #[test]
-#[ignore = "it takes half a minute; `cargo xtask chaos --protocol shards` runs it for longer"]
-fn range_moves_preserve_counter_and_watch_events() {
-    let length = Duration::ZERO;
-    let hold_time = Duration::from_millis(400);
-    let protocol = chaos::SHARDS;
-    let report = chaos::run(&Settings { binary: &binary(), protocol, seed: 1, length, hold_time, stale_reads: false });
-    println!("{report}");
-    assert_eq!(report.rounds, Fault::fault_list(protocol, true).len());
-}
-
-#[test]
+#[ignore = "starts the executable"]
 fn linearizability_check_rejects_stale_reads() {
     let cluster = Cluster::launch(raft_plan());
     let recorder = Recorder::default();
@@ -53,4 +44,20 @@ fn linearizability_check_rejects_stale_reads() {
         client.perform(&recorder, 3, Operation::Get { key: key.clone() });
         matches!(recorder.verdict(), Verdict::NotLinearizable(_))
     });
+}
+
+mod nightly {
+    use super::*;
+
+    #[test]
+    #[ignore = "it takes half a minute; `cargo xtask chaos --protocol shards` runs it for longer"]
+    fn range_moves_preserve_counter_and_watch_events() {
+        let length = Duration::ZERO;
+        let hold_time = Duration::from_millis(400);
+        let protocol = chaos::SHARDS;
+        let report =
+            chaos::run(&Settings { binary: &binary(), protocol, seed: 1, length, hold_time, stale_reads: false });
+        println!("{report}");
+        assert_eq!(report.rounds, Fault::fault_list(protocol, true).len());
+    }
 }

@@ -32,6 +32,7 @@ fn settled_count(cluster: &Cluster, name: &str) -> Value {
 }
 
 #[test]
+#[ignore = "starts the executable"]
 fn effects_run_exactly_once_despite_host_crashes() {
     let mut cluster = launch_federation(3);
     fs::write(cluster.sandbox.dir.join("own.wat"), include_str!("../../../../extras/federation/core/agents/relay.wat"))
@@ -84,6 +85,7 @@ fn effects_run_exactly_once_despite_host_crashes() {
 
 /// A full mailbox rejects clients, delays effects, and reports that it is full.
 #[test]
+#[ignore = "starts the executable"]
 fn full_mailbox_applies_backpressure() {
     let mut cluster = launch_federation(1);
     retry_cli(&cluster, "agent run relay");

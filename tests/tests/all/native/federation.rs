@@ -59,6 +59,7 @@ pub(super) fn write_doubling_counter(cluster: &Cluster) {
 }
 
 #[test]
+#[ignore = "starts the executable"]
 fn agent_state_survives_program_update() {
     let cluster = launch_federation(1);
     retry_cli(&cluster, "agent run counter");
@@ -71,6 +72,7 @@ fn agent_state_survives_program_update() {
 
 /// The agent keeps both its state and its sessions.
 #[test]
+#[ignore = "starts the executable"]
 fn agent_survives_migration_kill_and_full_restart() {
     let mut cluster = launch_federation(3);
     retry_cli(&cluster, "agent run own.wat --replicas 2");
@@ -116,6 +118,7 @@ fn agent_survives_migration_kill_and_full_restart() {
 }
 
 #[test]
+#[ignore = "starts the executable"]
 fn agents_move_off_node_with_hung_disk() {
     let cluster = launch_federation(3);
     retry_cli(&cluster, "agent run counter");
@@ -128,6 +131,7 @@ fn agents_move_off_node_with_hung_disk() {
 
 /// The hosts join later and must fetch the program first.
 #[test]
+#[ignore = "starts the executable"]
 fn agent_survives_host_departure_and_quarantine() {
     let mut cluster = launch_federation(1);
     retry_cli(&cluster, "agent run own.wat");
@@ -160,6 +164,7 @@ fn agent_survives_host_departure_and_quarantine() {
 }
 
 #[test]
+#[ignore = "starts the executable"]
 fn invalid_invitations_get_distinct_errors() {
     let cluster = launch_federation(1);
     let other_cluster = launch_federation(1);
@@ -197,6 +202,7 @@ fn invalid_invitations_get_distinct_errors() {
 }
 
 #[test]
+#[ignore = "starts the executable"]
 fn token_is_scoped_to_own_agents_and_sessions() {
     let mut cluster = launch_federation(1);
     for name in ["app-1", "other"] {

@@ -39,6 +39,7 @@ fn assert_restore_fails(cluster: &Cluster, options: &str, expected_error: &str) 
 }
 
 #[test]
+#[ignore = "starts the executable"]
 fn backup_during_range_moves_restores_each_key_once() {
     let mut old = launch_sharded();
     let keys: Vec<_> = (0..30).map(|number| format!("k{number}")).collect();
@@ -117,6 +118,7 @@ fn add_node(cluster: &mut Cluster, node: u16) {
 
 /// The node is replaced in all groups, although both the admin command and the leader are killed.
 #[test]
+#[ignore = "starts the executable"]
 fn sharded_node_replacement_survives_crashes() {
     let mut cluster = launch_sharded();
     let keys: Vec<_> = (0..30).map(|number| format!("k{number}")).collect();
@@ -178,6 +180,7 @@ fn sharded_node_replacement_survives_crashes() {
 
 /// Each agent keeps its program, its sessions and its effects.
 #[test]
+#[ignore = "starts the executable"]
 fn federation_restore_recovers_all_agents() {
     let mut old = launch_federation(3);
     retry_cli(&old, "agent run own.wat --replicas 2");
@@ -220,6 +223,7 @@ fn federation_restore_recovers_all_agents() {
 }
 
 #[test]
+#[ignore = "starts the executable"]
 fn corrupt_voter_is_replaced_as_error_advises() {
     let mut cluster = Cluster::launch(federation::plan(&binary(), 3, "").with_override("NODE_SEGMENT_BYTES", 1 << 20));
     retry_cli(&cluster, "agent run cache");
@@ -276,6 +280,7 @@ fn corrupt_voter_is_replaced_as_error_advises() {
 }
 
 #[test]
+#[ignore = "starts the executable"]
 fn backup_includes_global_and_regional_agents() {
     let mut old =
         Cluster::launch(federation::multi_region_plan(&binary(), "").with_override("NODE_SEGMENT_BYTES", 1 << 20));

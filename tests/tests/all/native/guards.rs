@@ -52,6 +52,7 @@ fn assert_tokens_are_checked(
 }
 
 #[test]
+#[ignore = "starts the executable"]
 fn all_federation_routes_require_token() {
     let mut cluster = launch_without_fault_injection(federation::plan(&binary(), 1, ""));
     send_request(&cluster, "POST /federation/agents", &json!({ "name": "own", "program": "counter" }));
@@ -67,6 +68,7 @@ fn all_federation_routes_require_token() {
 }
 
 #[test]
+#[ignore = "starts the executable"]
 fn all_sharded_routes_require_token() {
     let cluster = launch_without_fault_injection(ClusterPlan { shards: Some(1), nodes: 1, ..raft_plan() });
     let paths = ["kv", "global", "local"];
@@ -81,6 +83,7 @@ fn all_sharded_routes_require_token() {
 
 /// Each request is valid except for one limit. JSON and WebAssembly text allow trailing spaces.
 #[test]
+#[ignore = "starts the executable"]
 fn federation_rejects_requests_over_limits() {
     let cluster = launch_without_fault_injection(federation::plan(&binary(), 1, ""));
     let spawn = "POST /federation/agents";

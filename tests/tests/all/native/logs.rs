@@ -44,6 +44,7 @@ fn assert_diagnoses(cause: &str, inject_fault: impl Fn(&mut Cluster, u16)) {
 }
 
 #[test]
+#[ignore = "starts the executable"]
 fn analyzer_diagnoses_killed_leader() {
     assert_diagnoses("process_ended", |cluster, leader| {
         cluster.kill(&[leader]);
@@ -53,6 +54,7 @@ fn analyzer_diagnoses_killed_leader() {
 }
 
 #[test]
+#[ignore = "starts the executable"]
 fn analyzer_diagnoses_leader_shutdown() {
     assert_diagnoses("shutdown", |cluster, leader| {
         cluster.terminate(leader);
@@ -62,6 +64,7 @@ fn analyzer_diagnoses_leader_shutdown() {
 }
 
 #[test]
+#[ignore = "starts the executable"]
 fn analyzer_diagnoses_paused_leader() {
     assert_diagnoses("paused", |cluster, leader| {
         cluster.pause(leader);
@@ -72,6 +75,7 @@ fn analyzer_diagnoses_paused_leader() {
 }
 
 #[test]
+#[ignore = "starts the executable"]
 fn analyzer_diagnoses_hung_disk() {
     assert_diagnoses("slow_disk", |cluster, leader| {
         cluster.set_faults(leader, &json!({ "disk_hangs": true }));

@@ -55,6 +55,7 @@ fn assert_well_formed(text: &str) {
 }
 
 #[test]
+#[ignore = "starts the executable"]
 fn federation_monitoring_tracks_migration_and_quorum_loss() {
     let mut cluster = Cluster::launch(federation::plan(&binary(), 3, "").with_override("NODE_SEGMENT_BYTES", 1 << 20));
     send_request(&cluster, "POST /federation/agents", &json!({ "name": "counter", "program": "counter" }));
@@ -139,6 +140,7 @@ fn federation_monitoring_tracks_migration_and_quorum_loss() {
 }
 
 #[test]
+#[ignore = "starts the executable"]
 fn shard_monitoring_tracks_writes_and_peer_loss() {
     let mut cluster =
         Cluster::launch(ClusterPlan { shards: Some(2), ..raft_plan() }.with_override("NODE_SEGMENT_BYTES", 65_536));

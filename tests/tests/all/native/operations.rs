@@ -26,6 +26,7 @@ fn assert_survives_node_and_cluster_sigkill(protocol: &str) {
 
 /// The snapshot is so large that the peers hold it only in its file, not in memory.
 #[test]
+#[ignore = "starts the executable"]
 fn node_installs_large_snapshot_and_restarts() {
     for protocol in ["raft", "paxos"] {
         let mut cluster = Cluster::launch(ClusterPlan::new(&binary(), protocol).with_snapshots_every(128));
@@ -50,31 +51,37 @@ fn node_installs_large_snapshot_and_restarts() {
 }
 
 #[test]
+#[ignore = "starts the executable"]
 fn raft_survives_node_and_cluster_sigkill() {
     assert_survives_node_and_cluster_sigkill("raft");
 }
 
 #[test]
+#[ignore = "starts the executable"]
 fn paxos_survives_node_and_cluster_sigkill() {
     assert_survives_node_and_cluster_sigkill("paxos");
 }
 
 #[test]
+#[ignore = "starts the executable"]
 fn pbft_survives_node_and_cluster_sigkill() {
     assert_survives_node_and_cluster_sigkill("pbft");
 }
 
 #[test]
+#[ignore = "starts the executable"]
 fn hotstuff_survives_node_and_cluster_sigkill() {
     assert_survives_node_and_cluster_sigkill("hotstuff");
 }
 
 #[test]
+#[ignore = "starts the executable"]
 fn hybrid_survives_node_and_cluster_sigkill() {
     assert_survives_node_and_cluster_sigkill("hybrid");
 }
 
 #[test]
+#[ignore = "starts the executable"]
 fn restored_cluster_keeps_data_and_sessions() {
     let mut old_cluster = Cluster::launch(raft_plan());
     let mut pairs = Vec::new();
@@ -103,6 +110,7 @@ fn restored_cluster_keeps_data_and_sessions() {
 }
 
 #[test]
+#[ignore = "starts the executable"]
 fn kv_command_sets_gets_and_deletes() {
     let cluster = Cluster::launch(raft_plan());
     cluster.run_cli("kv set app/x 1");

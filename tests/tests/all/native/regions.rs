@@ -39,6 +39,7 @@ fn move_global_agent(cluster: &Cluster, global_client: &mut AgentClient, region:
 
 /// A global agent survives the loss of its region, and a regional agent survives the loss of the global level.
 #[test]
+#[ignore = "starts the executable"]
 fn agents_survive_outage_of_other_level() {
     let mut cluster = launch_regions();
     join_unlisted_node(&mut cluster);

@@ -67,6 +67,7 @@ fn move_range(cluster: &Cluster, slot: u32, to: &str) {
 }
 
 #[test]
+#[ignore = "starts the executable"]
 fn writes_apply_once_during_splits_moves_and_kills() {
     let plan = ClusterPlan { shards: Some(3), ..raft_plan() };
     let mut cluster = Cluster::launch(

@@ -48,6 +48,7 @@ fn add_learner(cluster: &mut Cluster) {
 /// etcd#13766: the applied index and the data were not saved atomically. After a crash under load, a member differed
 /// from the others. Here nodes die while they take snapshots. A skipped entry would lose a key.
 #[test]
+#[ignore = "starts the executable"]
 fn crashes_between_snapshots_skip_no_entry() {
     let mut cluster = Cluster::launch(raft_plan().with_override("CONSENSUS_SNAPSHOT_THRESHOLD", 4));
     let mut connections: Vec<_> =
@@ -91,6 +92,7 @@ fn crashes_between_snapshots_skip_no_entry() {
 
 /// etcd#14370: a cluster of one node acknowledged a write before it was on disk, and a crash lost it.
 #[test]
+#[ignore = "starts the executable"]
 fn single_node_acknowledges_only_after_fsync() {
     let mut cluster = Cluster::launch(ClusterPlan { nodes: 1, ..raft_plan() });
     let mut pairs = Vec::new();
@@ -107,6 +109,7 @@ fn single_node_acknowledges_only_after_fsync() {
 /// etcd#15247: a leader was stuck in fdatasync. When it came back as a follower, it revoked leases that the new leader
 /// had renewed. Here a key's time to live ends, by the old leader's knowledge, after a successor has renewed it.
 #[test]
+#[ignore = "starts the executable"]
 fn deposed_leader_expires_no_keys_after_disk_stall() {
     let mut cluster = Cluster::launch(raft_plan());
     assert_eq!(cluster.retry_request("PUT /kv/lock?ttl_ms=1000", "", "old").status, 200);
@@ -138,6 +141,7 @@ fn deposed_leader_expires_no_keys_after_disk_stall() {
 /// etcd#20418: a process that had been paused served stale reads. Here the reads wait in the old leader's sockets when
 /// it resumes, and it does not hear of its successor.
 #[test]
+#[ignore = "starts the executable"]
 fn paused_leader_serves_no_stale_read() {
     let mut cluster = Cluster::launch(raft_plan());
     cluster.set("x", "old");
@@ -174,6 +178,7 @@ fn paused_leader_serves_no_stale_read() {
 
 /// etcd#19557: a learner's promotion reached only one of two stores. After an upgrade, voters were learners again.
 #[test]
+#[ignore = "starts the executable"]
 fn promotion_survives_log_replay_snapshot_and_upgrade() {
     let mut cluster = Cluster::launch(raft_plan().with_override("NODE_MAX_FORMAT", 16));
     let all_nodes = [1, 2, 3, 4];
@@ -208,6 +213,7 @@ fn promotion_survives_log_replay_snapshot_and_upgrade() {
 /// etcd#16220: a follower whose log was gone panicked at the leader's heartbeat. nats-server#7038: a server with an
 /// empty disk voted, and an outdated server could win. Our node refuses to start and is replaced under a new id.
 #[test]
+#[ignore = "starts the executable"]
 fn wiped_follower_fails_to_start_and_is_replaced() {
     let mut cluster = Cluster::launch(raft_plan().with_override("CONSENSUS_SNAPSHOT_THRESHOLD", 8));
     let mut pairs = Vec::new();
@@ -236,6 +242,7 @@ fn wiped_follower_fails_to_start_and_is_replaced() {
 /// hashicorp/raft#696: a transfer never ended after its leader stepped down. When that node led again, it rejected all
 /// writes. Here the target dies during the transfer, and the old leader loses its quorum and later leads again.
 #[test]
+#[ignore = "starts the executable"]
 fn transfer_to_crashing_node_terminates() {
     let mut cluster = Cluster::launch(raft_plan());
     let old_leader = cluster.await_leader();
@@ -264,6 +271,7 @@ fn transfer_to_crashing_node_terminates() {
 
 /// hashicorp/raft#503: a leader whose log store hung kept sending heartbeats. Nothing committed and no election began.
 #[test]
+#[ignore = "starts the executable"]
 fn leader_with_hung_disk_is_replaced() {
     let mut cluster = Cluster::launch(raft_plan());
     let headers = open_session(&cluster);

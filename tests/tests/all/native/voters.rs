@@ -33,6 +33,7 @@ fn restart(cluster: &mut Cluster, nodes: &[u16]) {
 
 /// A voter that returns with an empty disk does not get its vote back.
 #[test]
+#[ignore = "starts the executable"]
 fn agents_survive_replacing_all_initial_voters() {
     let mut cluster = launch_federation(3);
     retry_cli(&cluster, "agent run own.wat --replicas 2");
@@ -103,6 +104,7 @@ fn agents_survive_replacing_all_initial_voters() {
 
 /// Two voters miss the replacement of all the others.
 #[test]
+#[ignore = "starts the executable"]
 fn lagging_voters_discover_replacement_voters() {
     let mut cluster = launch_federation(5);
     eventually("all founders are up", || {
@@ -125,6 +127,7 @@ fn lagging_voters_discover_replacement_voters() {
 
 /// The log still lists a dead voter as up.
 #[test]
+#[ignore = "starts the executable"]
 fn voter_is_kept_despite_undetected_peer_failure() {
     let mut cluster = launch_federation(3);
     for command in ["demote", "quarantine"] {
@@ -145,6 +148,7 @@ fn voter_is_kept_despite_undetected_peer_failure() {
 }
 
 #[test]
+#[ignore = "starts the executable"]
 fn five_voters_store_maximum_size_program() {
     let cluster = launch_federation(5);
     let mut program = fs::read(cluster.sandbox.dir.join("own.wat")).unwrap();

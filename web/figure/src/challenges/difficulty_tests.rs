@@ -68,12 +68,6 @@ fn few_random_plays_fail() {
     assert_luck_fails(10);
 }
 
-#[test]
-#[ignore = "8,000 plays take minutes unoptimised"]
-fn thousand_random_plays_rarely_solve() {
-    assert_luck_fails(1_000);
-}
-
 /// The same player solves an easy challenge, and reaches an easy goal with the moves of a hard one.
 #[test]
 fn random_plays_solve_easy_challenges() {
@@ -136,4 +130,14 @@ fn paper_route_solves_figure_8() {
     let challenge = by_id("figure-8-from-scratch").expect("built in");
     let attempt = link::replay(&challenge, &steps.join("/")).expect("the moves are legal");
     assert_eq!(challenge.verdict(&attempt), "solved in 17 moves");
+}
+
+mod nightly {
+    use super::*;
+
+    #[test]
+    #[ignore = "8,000 plays take minutes unoptimised"]
+    fn thousand_random_plays_rarely_solve() {
+        assert_luck_fails(1_000);
+    }
 }

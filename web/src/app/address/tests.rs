@@ -479,7 +479,7 @@ fn laboratory_survives_generated_excursions() {
     let mut excursions_with_pair = 0;
     let mut excursions_with_trace = 0;
     let mut undo_steps = 0;
-    for seed in sweep::seeds(0..1_000) {
+    for seed in sweep::long::seeds(0..1_000) {
         let mut rng = Rng::new(seed, 0);
         let mut tab = Tab::load(&tiny_link());
         let mut reference = Tab::load(&tiny_link());
@@ -522,5 +522,5 @@ fn laboratory_survives_generated_excursions() {
         }
     }
     let counts = [returns_by_back, excursions_with_pair, excursions_with_trace, undo_steps];
-    assert!(!sweep::is_full_tier() || counts.iter().all(|count| *count >= 100), "{counts:?}");
+    assert!(!sweep::long::is_complete() || counts.iter().all(|count| *count >= 100), "{counts:?}");
 }

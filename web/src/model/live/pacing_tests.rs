@@ -235,6 +235,7 @@ fn write_is_replayed_with_real_duration() {
 }
 
 #[test]
+#[ignore = "slow without optimisation"]
 fn leader_change_and_snapshot_are_readable() {
     for protocol in PROTOCOLS {
         let mut live = LiveFixture::after_first_election(protocol, DAEMON_CLUSTER);

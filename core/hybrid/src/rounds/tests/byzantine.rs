@@ -134,6 +134,7 @@ fn tolerates_one_byzantine_replica_of_four() {
 }
 
 #[test]
+#[ignore = "slow without optimisation"]
 fn tolerates_two_byzantine_replicas_of_seven() {
     properties::assert_survives_random_faults(80, 25, |seed| Cluster::new(7, seed).with_f_byzantine(), &[]);
 }

@@ -50,6 +50,7 @@ fn four_replicas_are_safe_and_live_under_faults() {
 }
 
 #[test]
+#[ignore = "slow without optimisation"]
 fn seven_replicas_are_safe_and_live_under_faults() {
     properties::assert_survives_random_faults(80, 30, |seed| Cluster::new(7, seed), &[]);
 }

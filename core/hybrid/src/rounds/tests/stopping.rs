@@ -130,7 +130,10 @@ fn run_with_staggered_stops(nodes: u32, seed: u64) -> u64 {
 fn any_stop_quorum_covers_all_committed_entries() {
     for (nodes, seeds, min_links) in [(4, 0..300, 1_000), (7, 0..40, 100)] {
         let committed: u64 = costly_seeds(seeds).map(|seed| run_with_staggered_stops(nodes, seed)).sum();
-        assert!(committed > min_links || !sweep::is_full_tier(), "{nodes} replicas have committed {committed} links");
+        assert!(
+            committed > min_links || !sweep::long::is_complete(),
+            "{nodes} replicas have committed {committed} links"
+        );
     }
 }
 

@@ -234,6 +234,7 @@ mod tests {
 
     /// The replicas then keep different amounts of history in memory.
     #[test]
+    #[ignore = "slow without optimisation"]
     fn trees_agree_after_history_is_trimmed() {
         let entry_count = 250;
         let max_value_bytes = HISTORY_BYTES as u64 / 16;

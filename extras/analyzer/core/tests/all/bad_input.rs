@@ -105,6 +105,7 @@ fn repeated_lines_are_folded_and_counted() {
 }
 
 #[test]
+#[ignore = "slow without optimisation"]
 fn election_flood_keeps_latest_and_warns() {
     let mut logs = LogReader::default();
     for term in 1..=61_000 {

@@ -121,7 +121,9 @@ fn partial_logs_give_no_wrong_side_or_direction() {
         let election_lines_only =
             filter_lines(&files, |line| ["leader", "elect", "became", "quorum"].iter().any(|word| line.contains(word)));
 
-        for partial_logs in (1..1 << files.len()).step_by(sweep::stride()).map(subset).chain([election_lines_only]) {
+        for partial_logs in
+            (1..1 << files.len()).step_by(sweep::long::stride()).map(subset).chain([election_lines_only])
+        {
             let analysis = analyze(&partial_logs);
             let leadership = analysis.leaders.iter().find(|leadership| leadership.term == truth["term"].as_u64());
             let Some(ending) = leadership.and_then(|leadership| leadership.ending.as_ref()) else { continue };

@@ -206,7 +206,7 @@ fn check_key_phrases(lines: &[String], analysis: &Analysis) -> Result<(), String
 #[test]
 fn damaged_excerpt_agrees_with_full_logs() {
     let samples = load_all_samples();
-    let config = quorumscope_testing::property_config!(sweep::cases(2000));
+    let config = quorumscope_testing::property_config!(sweep::long::cases(2000));
     let damages = 0..LOSSLESS_DAMAGES.len() + LOSSY_DAMAGES.len();
     proptest!(config, |((sample, file, start) in any::<(Index, Index, Index)>(), (length, damage) in (5..=40_usize, damages))| {
         let sample = sample.get(&samples);
@@ -217,6 +217,7 @@ fn damaged_excerpt_agrees_with_full_logs() {
 }
 
 #[test]
+#[ignore = "slow without optimisation"]
 fn single_log_agrees_with_full_logs() {
     for sample in load_all_samples() {
         for (file, (_, text)) in sample.files.iter().enumerate() {

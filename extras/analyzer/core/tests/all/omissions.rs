@@ -134,7 +134,7 @@ fn reduced_samples(files: &Files, full: &Analysis) -> Vec<ReducedSample> {
         .iter()
         .map(|(_, text)| text.split_inclusive('\n').map(|line| (message_key(line.trim_end()), line)).collect())
         .collect();
-    for omission in message_keys.into_iter().step_by(sweep::stride()) {
+    for omission in message_keys.into_iter().step_by(sweep::long::stride()) {
         let mut remaining = Files::new();
         for ((name, _), keyed_lines) in files.iter().zip(&keyed_files) {
             let text: String = keyed_lines.iter().filter(|(key, _)| *key != omission).map(|&(_, line)| line).collect();
@@ -147,7 +147,7 @@ fn reduced_samples(files: &Files, full: &Analysis) -> Vec<ReducedSample> {
 
 fn assert_omissions_cause_no_contradiction(samples: Vec<(String, Files)>) {
     let mut failures = Vec::new();
-    for (name, files) in samples.into_iter().step_by(sweep::stride()) {
+    for (name, files) in samples.into_iter().step_by(sweep::long::stride()) {
         let full = analyze(&files);
         for ReducedSample { omission, is_noticeable, files } in reduced_samples(&files, &full) {
             let partial = analyze(&files);

@@ -139,7 +139,7 @@ fn truncated_log_never_contradicts_full_logs() {
         let true_rows = leader_rows(&analyze(&files));
         for (member, (_, text)) in files.iter().enumerate() {
             let lines: Vec<&str> = text.split_inclusive('\n').collect();
-            for cut in (1..lines.len()).step_by(crate::sweep::stride()) {
+            for cut in (1..lines.len()).step_by(crate::sweep::long::stride()) {
                 for (half, kept_lines) in [("head", &lines[..cut]), ("tail", &lines[cut..])] {
                     let mut files = files.clone();
                     files[member].1 = kept_lines.concat();

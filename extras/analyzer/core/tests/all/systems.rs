@@ -241,6 +241,7 @@ fn earlier_peer_fault_is_not_the_cause() {
 }
 
 #[test]
+#[ignore = "slow without optimisation"]
 fn excerpt_agrees_with_full_logs() {
     for (system, ..) in SYSTEMS {
         let full = analyze(&system_logs(system));

@@ -214,7 +214,7 @@ mod tests {
             assert!(is_complete, "seed {seed}");
             assert_eq!((memory.seq, &memory.state), (stored.seq, &stored.state), "seed {seed}");
         }
-        if crate::sweep::is_full_tier() {
+        if crate::sweep::is_complete() {
             assert!(
                 restarts > 10 && lagging_loads > 10 && partial_loads > 100,
                 "{restarts} {lagging_loads} {partial_loads}"

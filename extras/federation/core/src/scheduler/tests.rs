@@ -116,7 +116,7 @@ fn indexed_choice_matches_explanation_ranking() {
             }
         }
     }
-    if sweep::is_full_tier() {
+    if sweep::is_complete() {
         assert!(placed > 1_000 && pending > 100, "{placed} placed, {pending} pending");
     }
 }

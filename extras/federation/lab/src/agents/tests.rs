@@ -18,6 +18,7 @@ fn run_expecting_success(script: &Script, replay: &str) -> Report {
 }
 
 #[test]
+#[ignore = "slow without optimisation"]
 fn witnesses_fail_only_without_their_rule() {
     let mut golden_lines = String::new();
     for rule in Rule::ALL.iter().step_by(sweep::stride()) {
@@ -34,6 +35,7 @@ fn witnesses_fail_only_without_their_rule() {
 }
 
 #[test]
+#[ignore = "slow without optimisation"]
 fn heavy_seeds_keep_invariants_and_cover_counters() {
     let mut runs = Vec::new();
     for seed in golden::seeds(30) {
@@ -53,7 +55,7 @@ fn heavy_seeds_keep_invariants_and_cover_counters() {
         golden_lines += &golden::format_line(&name, &report);
     }
     golden::assert_matches_file("federation", &golden_lines);
-    assert!(!sweep::is_full_tier() || coverage.counters().iter().all(|(_, count)| *count > 0), "{coverage:?}");
+    assert!(!sweep::is_complete() || coverage.counters().iter().all(|(_, count)| *count > 0), "{coverage:?}");
 }
 
 /// A migration survives a crash of the source or the target at each step, and of both at each pair of steps.
@@ -66,7 +68,7 @@ fn migration_survives_crashes_at_every_step() {
         assert!(case_coverage.faults_at_steps > 0, "case {case} killed no node at its step");
         coverage.add(&case_coverage);
     }
-    if sweep::is_full_tier() {
+    if sweep::is_complete() {
         assert!(coverage.moves_done > 0 && coverage.moves_aborted > 0 && coverage.promotions > 0, "{coverage:?}");
     }
 }

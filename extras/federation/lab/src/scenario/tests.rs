@@ -203,6 +203,7 @@ fn liveness_requires_majority_and_no_partition() {
 }
 
 #[test]
+#[ignore = "slow without optimisation"]
 fn operator_mistakes_cause_no_false_violation() {
     for steps in [
         "{ at = '2s', lose-disk = 'n1' }, { at = '3s', lose-disk = 'n2' }, { at = '4s', lose-disk = 'n3' }",

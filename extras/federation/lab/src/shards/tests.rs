@@ -55,7 +55,7 @@ fn heavy_seeds_keep_invariants_and_cover_counters() {
         golden_lines += &golden::format_line(&format!("heavy-{seed}"), &report);
     }
     golden::assert_matches_file("shards", &golden_lines);
-    assert!(!sweep::is_full_tier() || coverage.counters().iter().all(|(_, count)| *count > 0), "{coverage:?}");
+    assert!(!sweep::is_complete() || coverage.counters().iter().all(|(_, count)| *count > 0), "{coverage:?}");
 }
 
 #[test]

@@ -66,10 +66,10 @@ fn assert_applied(report: &TestReport, commands: u32) {
 /// Commands are applied although nodes crash and restore, and although retries reach the log.
 #[test]
 fn correct_bank_passes_under_every_protocol() {
-    let commands = if sweep::is_full_tier() { 200 } else { 50 };
+    let commands = if sweep::long::is_complete() { 200 } else { 50 };
     for protocol in ProtocolName::ALL {
         let report =
-            assert_passes(&bank_test::<Bank>().protocol(protocol).commands(commands).seeds(sweep::seeds(0..10)));
+            assert_passes(&bank_test::<Bank>().protocol(protocol).commands(commands).seeds(sweep::long::seeds(0..10)));
         assert_applied(&report, commands);
         assert!(report.crashes > 0 && report.partitions > 0 && report.restores > 0, "{protocol:?}: {report:?}");
         assert!(report.duplicates > 0 || protocol.is_bft(), "{protocol:?}: {report:?}");
@@ -78,7 +78,7 @@ fn correct_bank_passes_under_every_protocol() {
 
 #[test]
 fn correct_bank_passes_with_other_cluster_sizes() {
-    for protocol in ProtocolName::ALL.into_iter().step_by(sweep::stride()) {
+    for protocol in ProtocolName::ALL.into_iter().step_by(sweep::long::stride()) {
         for nodes in [1, 2, 5] {
             assert_applied(&assert_passes(&bank_test::<Bank>().protocol(protocol).nodes(nodes).commands(30)), 30);
         }
@@ -192,7 +192,7 @@ fn restore_that_merges_fails() {
 
 #[test]
 fn expiry_is_simulated_and_checked() {
-    for protocol in ProtocolName::ALL.into_iter().step_by(sweep::stride()) {
+    for protocol in ProtocolName::ALL.into_iter().step_by(sweep::long::stride()) {
         assert!(assert_passes(&bank_test::<HoldingBank<true>>().protocol(protocol)).restores > 0);
     }
     let never_releases = bank_test::<HoldingBank<true>>()

@@ -91,7 +91,7 @@ fn trace_shows_commands_outputs_and_violation() {
 /// The final replay finds this failure after the run, whose last step may have left no record.
 #[test]
 fn trace_of_failed_replay_is_readable() {
-    for seed in crate::sweep::seeds(5..9) {
+    for seed in crate::sweep::long::seeds(5..9) {
         let test = bank_test::<ClockInState<SECOND_NS>>().commands(50).seeds(seed..seed + 1);
         let (records, _) = load_trace(&assert_fails(&test, FailureKind::Determinism, &[]).trace().unwrap());
         assert!(matches!(records.last(), Some(Record { body: Body::Violated { .. }, cause: None, .. })));

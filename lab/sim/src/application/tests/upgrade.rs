@@ -112,10 +112,12 @@ fn upgrade_test<const MISTAKE: u8>() -> StateMachineTest<v2::Queue<MISTAKE>> {
 }
 
 #[test]
+#[ignore = "slow without optimisation"]
 fn correct_upgrade_passes_under_every_protocol() {
     let mut rejected = 0;
     for protocol in ProtocolName::ALL {
-        let report = assert_passes(&upgrade_test::<{ v2::CORRECT }>().protocol(protocol).seeds(sweep::seeds(0..4)));
+        let report =
+            assert_passes(&upgrade_test::<{ v2::CORRECT }>().protocol(protocol).seeds(sweep::long::seeds(0..4)));
         let sent = u64::from(COMMANDS) * report.runs - report.rejected_before_upgrade;
         assert!((sent - report.interrupted..=sent).contains(&report.commands), "{protocol:?}: {report:?}");
         assert!((1..report.commands).contains(&report.commands_before_upgrade), "{protocol:?}: {report:?}");
@@ -150,16 +152,23 @@ fn incomplete_description_of_upgrade_fails() {
     assert_fails(&upgrade_test::<{ v2::MIGRATION_PANICS }>(), FailureKind::Upgrade, &["rehearsal", "a bug"]);
 }
 
-/// Users run these seeds by default, so none of them may raise a false alarm.
-#[test]
-#[ignore = "takes minutes without optimization"]
-fn correct_upgrade_passes_with_default_seeds() {
-    for protocol in ProtocolName::ALL {
-        for seed in 0..20 {
-            let report = assert_passes(
-                &upgrade_test::<{ v2::CORRECT }>().protocol(protocol).commands(200).seeds(seed..seed + 1),
-            );
-            assert!((1..report.commands).contains(&report.commands_before_upgrade), "{protocol:?} {seed}: {report:?}");
+mod nightly {
+    use super::*;
+
+    /// Users run these seeds by default, so none of them may raise a false alarm.
+    #[test]
+    #[ignore = "takes minutes without optimization"]
+    fn correct_upgrade_passes_with_default_seeds() {
+        for protocol in ProtocolName::ALL {
+            for seed in 0..20 {
+                let report = assert_passes(
+                    &upgrade_test::<{ v2::CORRECT }>().protocol(protocol).commands(200).seeds(seed..seed + 1),
+                );
+                assert!(
+                    (1..report.commands).contains(&report.commands_before_upgrade),
+                    "{protocol:?} {seed}: {report:?}"
+                );
+            }
         }
     }
 }

@@ -388,7 +388,7 @@ pub(crate) fn check_statements(run: &AuditedRun) -> Coverage {
 
 #[test]
 fn statements_hold_without_each_rule() {
-    for (first_seed, rule) in (0..).zip(ProtocolName::switchable_rules()).step_by(sweep::stride()) {
+    for (first_seed, rule) in (0..).zip(ProtocolName::switchable_rules()).step_by(sweep::long::stride()) {
         let mut scenarios = (first_seed..).map(lecture_run);
         let scenario = scenarios.find(|scenario| scenario.protocol.has_rule(rule)).expect("a protocol with the rule");
         let mut recording = Recording::new(&Scenario { rules_off: vec![rule], ..scenario });

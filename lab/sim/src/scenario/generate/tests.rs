@@ -114,10 +114,11 @@ fn spare_replaces_node_that_lost_its_disk() {
 }
 
 #[test]
+#[ignore = "slow without optimisation"]
 fn generated_steps_resolve_in_small_clusters() {
     for profile in Profile::ALL.into_iter().filter(|profile| !profile.is_sustained()) {
         for nodes in [1, 2, 3] {
-            for seed in crate::sweep::seeds(0..60) {
+            for seed in crate::sweep::long::seeds(0..60) {
                 let scenario = generate(ProtocolName::Raft, nodes, seed, &profile.plan(), SHORTEST_RUN, &[]);
                 let mut run = Run::new(&scenario).expect("a generated scenario can run");
                 run.set_recording(false);

@@ -36,6 +36,7 @@ fn assert_throughput(protocol: &str, cluster: &str, client_count: usize, steps: 
 
 /// Replies to probes wait behind the leader's proposals. That must not make an honest backup join the attacker.
 #[test]
+#[ignore = "slow without optimisation"]
 fn attacker_cannot_depose_busy_leader() {
     assert_throughput(
         "pbft",
@@ -55,6 +56,7 @@ fn attacker_cannot_depose_busy_leader() {
 
 /// The padding of probes shares its links with the votes.
 #[test]
+#[ignore = "slow without optimisation"]
 fn padding_causes_no_timeout() {
     assert_throughput(
         "pbft",
@@ -67,6 +69,7 @@ fn padding_causes_no_timeout() {
 
 /// Requests take longer than the clients' timeout, and batches longer than the replicas' first timeout.
 #[test]
+#[ignore = "slow without optimisation"]
 fn throughput_survives_overload() {
     for protocol in ["pbft", "hybrid", "hotstuff"] {
         assert_throughput(protocol, LOW_BANDWIDTH_CLUSTER, 128, "", Expected { min_operations: 1_200, term: None });
@@ -74,6 +77,7 @@ fn throughput_survives_overload() {
 }
 
 #[test]
+#[ignore = "slow without optimisation"]
 fn lost_batches_are_retransmitted() {
     let lossy_cluster = format!("{LOW_BANDWIDTH_CLUSTER}\nnetwork.drop = 0.01");
     assert_throughput("pbft", &lossy_cluster, 24, "", Expected { min_operations: 1_500, term: None });
@@ -82,6 +86,7 @@ fn lost_batches_are_retransmitted() {
 
 /// The allowance for queued bytes must not hide a slow disk.
 #[test]
+#[ignore = "slow without optimisation"]
 fn busy_leader_with_slow_disk_is_replaced() {
     let slow_disk_step = "{ at = '1s', disk = { node = 'n1', latency = '150ms' } }";
     for protocol in ["pbft", "hybrid"] {
@@ -97,6 +102,7 @@ fn busy_leader_with_slow_disk_is_replaced() {
 
 /// On links without a bandwidth limit, the allowance must not grow with the latency.
 #[test]
+#[ignore = "slow without optimisation"]
 fn distant_leader_that_delays_messages_is_replaced() {
     let delay_attack = "{ at = '1s', byzantine = { node = ['n1'], as = ['fixed-delay 300ms'] } }";
     for protocol in ["pbft", "hybrid"] {

@@ -13,6 +13,7 @@ use crate::VoterChange;
 
 /// The replica's links stay open and it keeps its view, so it still knows a leader.
 #[tokio::test]
+#[ignore = "slow without optimisation"]
 async fn partitioned_byzantine_replica_ends_streams() {
     let check_cluster = async |plan: ClusterPlan| {
         let nodes = Nodes::start(plan, |_| {}).await;
@@ -28,6 +29,7 @@ async fn partitioned_byzantine_replica_ends_streams() {
 
 /// The stalled voter stays connected. Without the healthy voter, every quorum would need it.
 #[tokio::test]
+#[ignore = "slow without optimisation"]
 async fn removal_does_not_count_stalled_voter() {
     let check_cluster = async |plan: ClusterPlan| {
         let nodes = Nodes::start(plan, |_| {}).await;

@@ -171,11 +171,13 @@ async fn pbft_supports_replace_backup_and_restore() {
 }
 
 #[tokio::test]
+#[ignore = "slow without optimisation"]
 async fn hotstuff_supports_replace_backup_and_restore() {
     assert_replace_backup_and_restore_work(ProtocolKind::HotStuff).await;
 }
 
 #[tokio::test]
+#[ignore = "slow without optimisation"]
 async fn hybrid_supports_replace_backup_and_restore() {
     assert_replace_backup_and_restore_work(ProtocolKind::Hybrid).await;
 }

@@ -8,6 +8,7 @@ use super::{bearer, poll_until, send};
 use quorumscope_node::setup::config::ProtocolKind;
 
 #[tokio::test]
+#[ignore = "slow without optimisation"]
 async fn full_session_accepts_retry_after_acknowledgement() {
     use ProtocolKind::{HotStuff, Hybrid, Paxos, Pbft, Raft};
     for protocol in [Raft, Paxos, Pbft, HotStuff, Hybrid] {

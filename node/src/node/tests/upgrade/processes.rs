@@ -241,4 +241,7 @@ async fn rolling_upgrade_keeps_commands(protocol: ProtocolKind) {
     }
 }
 
-under_each_protocol!(rolling_upgrade_keeps_commands);
+under_each_protocol!(
+    #[ignore = "waits for timeouts or restarts"]
+    rolling_upgrade_keeps_commands
+);

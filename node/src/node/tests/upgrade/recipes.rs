@@ -85,6 +85,7 @@ fn all_jobs(protocol: ProtocolKind) -> Vec<u64> {
 }
 
 #[tokio::test]
+#[ignore = "waits for timeouts or restarts"]
 async fn field_is_added() {
     #[derive(Default, Serialize, Deserialize)]
     struct Queue {
@@ -113,6 +114,7 @@ async fn field_is_added() {
 }
 
 #[tokio::test]
+#[ignore = "waits for timeouts or restarts"]
 async fn field_is_renamed() {
     #[derive(Default, Serialize, Deserialize)]
     struct Queue {
@@ -139,6 +141,7 @@ async fn field_is_renamed() {
 }
 
 #[tokio::test]
+#[ignore = "waits for timeouts or restarts"]
 async fn field_is_removed() {
     #[derive(Default, Serialize, Deserialize)]
     struct Queue {
@@ -189,6 +192,7 @@ async fn field_is_removed() {
 }
 
 #[tokio::test]
+#[ignore = "waits for timeouts or restarts"]
 async fn new_field_beside_flatten() {
     #[derive(Default, Serialize, Deserialize)]
     struct Labelled {

@@ -120,6 +120,7 @@ async fn start_with_two_jobs(protocol: ProtocolKind) -> TestCluster<Old> {
 
 /// The nodes have no snapshot, which these conversions would fail to restore at the start.
 #[tokio::test]
+#[ignore = "waits for timeouts or restarts"]
 async fn faulty_conversion_keeps_old_version() {
     for protocol in [Raft, Pbft] {
         assert_stays_on_old_version::<New<FAILS>>(protocol, "a bug").await;
@@ -128,6 +129,7 @@ async fn faulty_conversion_keeps_old_version() {
 }
 
 #[tokio::test]
+#[ignore = "waits for timeouts or restarts"]
 async fn migration_fails_on_real_data() {
     for protocol in [Raft, Pbft] {
         assert_stays_on_old_version::<New<PANICS_AT_ZERO>>(protocol, "job 0").await;
@@ -136,6 +138,7 @@ async fn migration_fails_on_real_data() {
 }
 
 #[tokio::test]
+#[ignore = "waits for timeouts or restarts"]
 async fn conversion_that_drops_data_of_snapshot_fails_start() {
     let mut cluster = TestCluster::start(Raft, 1, Old::default).await.unwrap();
     cluster.node(0).propose(7).await.unwrap();
@@ -147,6 +150,7 @@ async fn conversion_that_drops_data_of_snapshot_fails_start() {
 }
 
 #[tokio::test]
+#[ignore = "waits for timeouts or restarts"]
 async fn failed_rehearsal_is_repeated_after_repair() {
     let mut cluster = TestCluster::start(Raft, 1, Old::default).await.unwrap();
     cluster.node(0).propose(0).await.unwrap();
@@ -157,6 +161,7 @@ async fn failed_rehearsal_is_repeated_after_repair() {
 
 /// The data that breaks the migration arrives after all nodes have rehearsed it.
 #[tokio::test]
+#[ignore = "waits for timeouts or restarts"]
 async fn manual_activation_tests_current_state() {
     for protocol in [Raft, Pbft] {
         let mut cluster = start_confirmed_cluster(protocol, Old::default).await;
@@ -198,6 +203,7 @@ async fn manual_activation_tests_current_state() {
 
 /// The state is empty during the first rehearsals, so the conversion loses nothing until all nodes run it.
 #[tokio::test]
+#[ignore = "waits for timeouts or restarts"]
 async fn forgetful_conversion_loses_no_command() {
     for protocol in [Raft, Pbft] {
         let mut cluster = start_confirmed_cluster(protocol, Old::default).await;
@@ -272,6 +278,7 @@ impl<const LACKS: u8> StateMachine for Shared<LACKS> {
 }
 
 #[tokio::test]
+#[ignore = "waits for timeouts or restarts"]
 async fn panicking_migration_spares_shared_state() {
     for protocol in [Raft, Pbft] {
         assert_stays_on_old_version::<Shared<NOTHING>>(protocol, "divide by zero").await;
@@ -280,6 +287,7 @@ async fn panicking_migration_spares_shared_state() {
 
 /// The factory returns a clone of the program's own handle, so it yields no independent instance.
 #[tokio::test]
+#[ignore = "waits for timeouts or restarts"]
 async fn shared_state_is_migrated_after_repair() {
     let mut cluster = TestCluster::start(Raft, 1, Old::default).await.unwrap();
     for job in [5, 9] {
@@ -296,6 +304,7 @@ async fn shared_state_is_migrated_after_repair() {
 }
 
 #[tokio::test]
+#[ignore = "waits for timeouts or restarts"]
 async fn unverifiable_migration_names_missing_method() {
     assert_stays_on_old_version::<Shared<NEW_EMPTY>>(Raft, "implement `Snapshotter::new_empty`").await;
     assert_stays_on_old_version::<Shared<FINGERPRINT>>(Raft, "implement `Snapshotter::fingerprint`").await;

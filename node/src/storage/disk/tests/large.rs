@@ -55,6 +55,7 @@ fn read_in_chunks(data: &Blob, chunk_bytes: u32) -> Vec<u8> {
 }
 
 #[test]
+#[ignore = "slow without optimisation"]
 fn replaced_snapshot_still_serves_concurrent_transfers() {
     let dir = tempfile::tempdir().unwrap();
     let mut store = open_new_store(dir.path());

@@ -57,6 +57,7 @@ fn raft_store_recovers_from_every_crash_point() {
 }
 
 #[test]
+#[ignore = "slow without optimisation"]
 fn incremental_store_recovers_from_every_crash_point() {
     check_every_crash_point::<IncrementalState>();
 }

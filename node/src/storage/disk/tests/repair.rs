@@ -346,6 +346,7 @@ impl Simulation {
 
 /// The peer's log must be at least as up to date as the corrupt one was.
 #[test]
+#[ignore = "slow without optimisation"]
 fn repair_from_peer_keeps_committed_entries() {
     for node_count in [3, 5] {
         let runs = run_count(4) * 225;
@@ -363,6 +364,7 @@ fn repair_from_peer_keeps_committed_entries() {
 }
 
 #[test]
+#[ignore = "slow without optimisation"]
 fn truncating_at_hole_loses_committed_entries() {
     for (node_count, strategy) in [(3, RepairStrategy::TruncateAtHole), (5, RepairStrategy::TruncateIfMajorityLacks)] {
         let failing_seed = (0..20_000)

@@ -211,6 +211,7 @@ fn run_with_random_crashes(seed: u64) {
 }
 
 #[test]
+#[ignore = "slow without optimisation"]
 fn power_loss_keeps_acknowledged_writes_of_all_groups() {
     for seed in 0..run_count(150) {
         assert!(std::panic::catch_unwind(|| run_with_random_crashes(seed)).is_ok(), "run {seed} fails");

@@ -57,53 +57,8 @@ fn page_path() -> std::path::PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/reference/faults.md")
 }
 
-/// `FAULTS_ROWS` and `FAULTS_COLUMNS` select cells. With `BLESS` each result goes into the page, also a failure.
 #[test]
-#[ignore = "it takes minutes; `cargo xtask faults` runs it"]
-fn clusters_survive_fault_matrix() {
-    let rows = CLUSTER_KINDS.into_iter().filter(|kind| is_selected("FAULTS_ROWS", kind));
-    let columns = (0..FAULTS.len()).filter(|column| is_selected("FAULTS_COLUMNS", FAULTS[*column].0));
-    let cells: Vec<_> = columns.flat_map(|column| rows.clone().map(move |kind| (kind, column))).collect();
-    assert!(
-        !cells.is_empty(),
-        "no cell is selected; the rows are {CLUSTER_KINDS:?}, the columns {:?}",
-        FAULTS.map(|(name, _)| name)
-    );
-    let cells = Mutex::new(cells.into_iter());
-    let failures = Mutex::new(Vec::new());
-    let next_cell = || cells.lock().unwrap().next();
-    let run_cells = || {
-        while let Some((kind, column)) = next_cell() {
-            let (fault, run_fault_test) = FAULTS[column];
-            let start = Instant::now();
-            let result = panic::catch_unwind(|| run_fault_test(kind));
-            let text = match &result {
-                Ok(CellResult { client, operator }) => format!("**Client:** {client}. **Operator:** {operator}."),
-                Err(_) => "**The test failed.**".to_owned(),
-            };
-            println!("{kind}, {fault}, {} s: {text}", start.elapsed().as_secs());
-            let mut failures = failures.lock().unwrap();
-            if result.is_err() {
-                failures.push((kind, fault));
-            }
-            if env::var_os("BLESS").is_some() && DOCUMENTED_KINDS.contains(&kind) {
-                fs::write(
-                    page_path(),
-                    replace_table_cell(&fs::read_to_string(page_path()).unwrap(), kind, column, &text),
-                )
-                .unwrap();
-            }
-        }
-    };
-    thread::scope(|scope| {
-        for _ in 0..WORKERS {
-            scope.spawn(run_cells);
-        }
-    });
-    assert_eq!(failures.into_inner().unwrap(), []);
-}
-
-#[test]
+#[ignore = "starts the executable"]
 fn documented_fault_matrix_is_complete_and_passing() {
     let page = fs::read_to_string(page_path()).unwrap();
     assert!(page.contains(&format!("| | {} |", FAULTS.map(|(fault, _)| fault).join(" | "))));
@@ -118,12 +73,14 @@ fn documented_fault_matrix_is_complete_and_passing() {
 
 #[test]
 #[cfg_attr(not(target_os = "linux"), ignore = "it needs LD_PRELOAD")]
+#[ignore = "starts the executable"]
 fn keys_expire_after_restart_corrects_clocks() {
     cells::clocks_corrected_at_restart("raft");
     cells::clocks_corrected_at_restart("shards");
 }
 
 #[test]
+#[ignore = "starts the executable"]
 fn raft_survives_full_filesystem() {
     if full_disk::can_mount() {
         full_disk::survive_full_disk("raft", 24);
@@ -133,6 +90,57 @@ fn raft_survives_full_filesystem() {
 }
 
 #[test]
+#[ignore = "starts the executable"]
 fn corrupt_sharded_node_suggests_remedy() {
     cells::flipped_bit("shards");
+}
+
+mod nightly {
+    use super::*;
+
+    /// `FAULTS_ROWS` and `FAULTS_COLUMNS` select cells. With `BLESS` each result goes into the page, also a failure.
+    #[test]
+    #[ignore = "it takes minutes; `cargo xtask faults` runs it"]
+    fn clusters_survive_fault_matrix() {
+        let rows = CLUSTER_KINDS.into_iter().filter(|kind| is_selected("FAULTS_ROWS", kind));
+        let columns = (0..FAULTS.len()).filter(|column| is_selected("FAULTS_COLUMNS", FAULTS[*column].0));
+        let cells: Vec<_> = columns.flat_map(|column| rows.clone().map(move |kind| (kind, column))).collect();
+        assert!(
+            !cells.is_empty(),
+            "no cell is selected; the rows are {CLUSTER_KINDS:?}, the columns {:?}",
+            FAULTS.map(|(name, _)| name)
+        );
+        let cells = Mutex::new(cells.into_iter());
+        let failures = Mutex::new(Vec::new());
+        let next_cell = || cells.lock().unwrap().next();
+        let run_cells = || {
+            while let Some((kind, column)) = next_cell() {
+                let (fault, run_fault_test) = FAULTS[column];
+                let start = Instant::now();
+                let result = panic::catch_unwind(|| run_fault_test(kind));
+                let text = match &result {
+                    Ok(CellResult { client, operator }) => format!("**Client:** {client}. **Operator:** {operator}."),
+                    Err(_) => "**The test failed.**".to_owned(),
+                };
+                println!("{kind}, {fault}, {} s: {text}", start.elapsed().as_secs());
+                let mut failures = failures.lock().unwrap();
+                if result.is_err() {
+                    failures.push((kind, fault));
+                }
+                if env::var_os("BLESS").is_some() && DOCUMENTED_KINDS.contains(&kind) {
+                    fs::write(
+                        page_path(),
+                        replace_table_cell(&fs::read_to_string(page_path()).unwrap(), kind, column, &text),
+                    )
+                    .unwrap();
+                }
+            }
+        };
+        thread::scope(|scope| {
+            for _ in 0..WORKERS {
+                scope.spawn(run_cells);
+            }
+        });
+        assert_eq!(failures.into_inner().unwrap(), []);
+    }
 }

@@ -102,31 +102,15 @@ async fn run_under_attack(protocol: &str, operations: u64) {
 }
 
 #[tokio::test]
+#[ignore = "starts the executable"]
 async fn operations_stay_linearizable_under_attack() {
     for protocol in PROTOCOLS {
         run_under_attack(protocol, 80).await;
     }
 }
 
-#[tokio::test]
-#[ignore = "it takes several minutes"]
-async fn ten_thousand_pbft_operations_under_attack() {
-    run_under_attack("pbft", 10_000).await;
-}
-
-#[tokio::test]
-#[ignore = "it takes several minutes"]
-async fn ten_thousand_hotstuff_operations_under_attack() {
-    run_under_attack("hotstuff", 10_000).await;
-}
-
-#[tokio::test]
-#[ignore = "it takes several minutes"]
-async fn ten_thousand_hybrid_operations_under_attack() {
-    run_under_attack("hybrid", 10_000).await;
-}
-
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+#[ignore = "starts the executable"]
 async fn kv_names_replica_that_forges() {
     let (cluster, proxy) = launch_with_proxy("pbft", &[Attack::SignAlone]).await;
     let output = cluster.cli_command("kv get balance --timeout 60s").output().unwrap();
@@ -141,6 +125,7 @@ async fn kv_names_replica_that_forges() {
 
 /// Each write requires the revision of the one before, so a lost or repeated write fails a condition.
 #[tokio::test]
+#[ignore = "starts the executable"]
 async fn one_off_writes_apply_once_under_attack() {
     let (cluster, _proxy) = launch_with_proxy("pbft", &ATTACKS).await;
     let config = ClientConfig::load(client_file(&cluster)).unwrap();
@@ -149,5 +134,27 @@ async fn one_off_writes_apply_once_under_attack() {
         let mut client = Client::new(&config, TIMEOUT).unwrap().with_one_off_writes();
         let written = client.set_if("savings", balance.to_string(), None, condition).await.unwrap();
         condition = Condition::Revision(written.revision.unwrap());
+    }
+}
+
+mod nightly {
+    use super::*;
+
+    #[tokio::test]
+    #[ignore = "it takes several minutes"]
+    async fn ten_thousand_pbft_operations_under_attack() {
+        run_under_attack("pbft", 10_000).await;
+    }
+
+    #[tokio::test]
+    #[ignore = "it takes several minutes"]
+    async fn ten_thousand_hotstuff_operations_under_attack() {
+        run_under_attack("hotstuff", 10_000).await;
+    }
+
+    #[tokio::test]
+    #[ignore = "it takes several minutes"]
+    async fn ten_thousand_hybrid_operations_under_attack() {
+        run_under_attack("hybrid", 10_000).await;
     }
 }

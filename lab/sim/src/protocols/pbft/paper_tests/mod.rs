@@ -113,19 +113,19 @@ step = [
 #[test]
 fn evaluations_agree_with_messages_and_writes() {
     let mut harness = Harness::new(include_str!("../paper.toml"));
-    for seed in sweep::seeds(0..200) {
+    for seed in sweep::long::seeds(0..200) {
         harness.run(&generate_scenario(seed), judge::judge);
     }
-    for seed in sweep::seeds(0..40) {
+    for seed in sweep::long::seeds(0..40) {
         let mut scenario = generate_scenario(seed);
         scenario.settings.pbft.use_paper_preset();
         harness.run(&scenario, judge::judge);
     }
     let colluding = Scenario::from_toml(COLLUDING_PRIMARIES).expect("a valid scenario");
-    for seed in sweep::seeds(0..40) {
+    for seed in sweep::long::seeds(0..40) {
         harness.run(&Scenario { seed, ..colluding.clone() }, judge::judge);
     }
-    if sweep::is_full_tier() {
+    if sweep::long::is_complete() {
         // `match.digest` is reported only for a vote that differs. The next test covers the other three.
         let unreached = ["filter.limits failed", "filter.sender failed", "match.digest passed", "request.pool failed"];
         assert_eq!(harness.unreached(), unreached);

@@ -60,7 +60,8 @@ const FIRST_PRESET_SEED: u64 = 200;
 #[test]
 fn verdicts_agree_with_generated_runs() {
     let mut harness = Harness::new(include_str!("../paper.toml"));
-    let seeds = sweep::seeds(0..FIRST_PRESET_SEED).chain(sweep::seeds(FIRST_PRESET_SEED..FIRST_PRESET_SEED + 40));
+    let seeds =
+        sweep::long::seeds(0..FIRST_PRESET_SEED).chain(sweep::long::seeds(FIRST_PRESET_SEED..FIRST_PRESET_SEED + 40));
     for scenario in seeds.map(generated_scenario).chain(rare_case_scenarios()) {
         let mut transfers = SnapshotTransfers::default();
         harness.run(&scenario, |step| {
@@ -70,7 +71,7 @@ fn verdicts_agree_with_generated_runs() {
         });
     }
     check_unsimulated_inputs(&mut harness);
-    if sweep::is_full_tier() {
+    if sweep::long::is_complete() {
         // `follow.vote` is reported only if it is waived.
         assert_eq!(harness.unreached(), ["follow.vote passed"]);
     }

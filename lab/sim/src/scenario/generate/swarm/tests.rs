@@ -40,9 +40,10 @@ fn every_subset_of_faults_occurs() {
 }
 
 #[test]
+#[ignore = "slow without optimisation"]
 fn swarm_runs_pass_with_progress_checked() {
     for protocol in ProtocolName::ALL {
-        for (seed, nodes) in sweep::seeds(0..12).zip([4, 5, 7].into_iter().cycle()) {
+        for (seed, nodes) in sweep::long::seeds(0..12).zip([4, 5, 7].into_iter().cycle()) {
             let outcome = explore(&swarm_scenario(protocol, nodes, seed)).expect("valid scenario");
             let command_line =
                 format!("explore --protocol {} --nodes {nodes} --seeds {seed}..{}", protocol.name(), seed + 1);
@@ -66,7 +67,7 @@ fn stalls_of_the_papers_raft_are_not_failures() {
 fn swarm_runs_with_paper_presets_pass() {
     for protocol in [ProtocolName::Raft, ProtocolName::Pbft] {
         let mut scenarios = (0..).map(|seed| swarm_scenario(protocol, 4, seed)).take(400);
-        for _ in sweep::seeds(0..12) {
+        for _ in sweep::long::seeds(0..12) {
             let scenario = scenarios.find(|scenario| scenario.settings.matches_paper_preset(protocol));
             let scenario = scenario.expect("the preset occurs in the swarm");
             let outcome = explore(&scenario).expect("valid scenario");

@@ -57,6 +57,7 @@ impl Nodes {
 }
 
 #[tokio::test]
+#[ignore = "slow without optimisation"]
 async fn stuck_follower_is_named_and_ends_streams() {
     let check_cluster = async |plan: ClusterPlan| {
         let nodes = Nodes::start(plan, |_| {}).await;
@@ -83,6 +84,7 @@ async fn stuck_follower_is_named_and_ends_streams() {
 
 /// The node's own disk and links work, but no other voter can store a request. No client retries after the repair.
 #[tokio::test]
+#[ignore = "slow without optimisation"]
 async fn cluster_that_cannot_order_is_not_ready() {
     let check_cluster = async |plan: ClusterPlan| {
         let nodes = Nodes::start(plan, |_| {}).await;

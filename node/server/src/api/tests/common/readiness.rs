@@ -100,6 +100,7 @@ async fn assert_ready_only_after_catch_up(plan: ClusterPlan) {
 }
 
 #[tokio::test]
+#[ignore = "slow without optimisation"]
 async fn restarted_node_is_ready_only_after_catch_up() {
     let plans = ProtocolKind::ALL.map(|protocol| ordinary(if protocol.is_byzantine() { 4 } else { 3 }, protocol));
     let checks = served_plans(plans.into_iter().chain([sharded(3), federated(3)]))
@@ -170,6 +171,7 @@ async fn assert_old_copy_is_reported(plan: ClusterPlan, restarts: bool) {
 }
 
 #[tokio::test]
+#[ignore = "slow without optimisation"]
 async fn node_with_stale_data_copy_is_reported() {
     let plans = ProtocolKind::ALL.map(|protocol| ordinary(if protocol.is_byzantine() { 4 } else { 3 }, protocol));
     let checks =

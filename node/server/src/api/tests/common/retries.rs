@@ -71,6 +71,7 @@ pub async fn config_with_hung_nodes(nodes: &Nodes) -> ClientConfig {
 }
 
 #[tokio::test]
+#[ignore = "slow without optimisation"]
 async fn key_requests_pass_hung_nodes() {
     let plans = [Raft, Paxos, Pbft, HotStuff, Hybrid].map(|protocol| ordinary(1, protocol));
     for plan in served_plans(plans.into_iter().chain([sharded(1)])) {
