@@ -16,10 +16,27 @@ function page(name) {
   return found;
 }
 
-/** Returns the pages of `directory`: first those in `names`, in that order, and then the others. */
+/** The pages about the log analyzer, `quorumscope test` and the federation. */
+const extras = [
+  "how-to/logs",
+  "how-to/watching",
+  "reference/systems",
+  "reference/formats",
+  "tutorials/own-raft",
+  "tutorials/mit-6.5840",
+  "reference/test-command",
+  "tutorials/agents",
+  "tutorials/regions",
+  "how-to/shards",
+  "reference/map",
+  "explanation/federation",
+].map(page);
+
+/** Returns the pages of `directory` without the extras: first those in `names`, in that order, and then the others. */
 function inDirectory(directory, names = []) {
   const listed = names.map((name) => page(`${directory}/${name}`));
-  const others = written.filter((other) => posix.dirname(other.url) === directory && !listed.includes(other));
+  const placed = [...listed, ...extras];
+  const others = written.filter((other) => posix.dirname(other.url) === directory && !placed.includes(other));
   return [...listed, ...others];
 }
 
@@ -30,12 +47,8 @@ const sections = {
       "command-line",
       "debugging",
       "outage",
-      "own-raft",
-      "mit-6.5840",
       "state-machine",
       "library",
-      "agents",
-      "regions",
     ]),
     ...generated.lessons(),
   ],
@@ -46,8 +59,6 @@ const sections = {
     "exam-questions",
     "editing",
     "comparing",
-    "logs",
-    "watching",
     "exploring",
     "exhaustive",
     "test-a-state-machine",
@@ -58,7 +69,6 @@ const sections = {
     "operating",
     "verifying",
     "monitoring",
-    "shards",
     "tabs",
     "embedding",
     "figures",
@@ -76,10 +86,6 @@ const sections = {
       "challenges",
       "trace-files",
       "picture",
-      "map",
-      "test-command",
-      "systems",
-      "formats",
       "node-configuration",
       "rest",
       "keys",
@@ -98,6 +104,7 @@ const sections = {
     generated.javascript(),
   ],
   Explanation: inDirectory("explanation", ["raft", "paxos", "pbft", "hotstuff", "hybrid", "misconceptions"]),
+  Extras: extras,
   "Design decisions": inDirectory("explanation/decisions"),
 };
 sections.Project = written.filter((other) => !Object.values(sections).flat().includes(other));

@@ -20,7 +20,6 @@ const MATRIX = read("wasm/package/matrix/generators.mjs") + read("wasm/package/m
 
 /** The Rust blocks of these pages are doctests, or Rust tests compare them with code that is compiled. */
 const RUST_GUIDES = [
-  "README.md",
   "docs/how-to/keep-state-on-disk.md",
   "docs/how-to/operate-an-application.md",
   "docs/how-to/test-a-state-machine.md",
@@ -32,7 +31,7 @@ const RUST_GUIDES = [
 function isTestedElsewhere(path, { section, language }) {
   const isRecipe = path === "docs/how-to/embedding.md" && (language === "md" || MATRIX.includes(`"${section}"`));
   const isCompiled = language === "rust" && RUST_GUIDES.includes(path);
-  // `./test template` runs these commands.
+  // `./test template template-browser template-native` runs these commands.
   const isTemplate = path === "docs/how-to/headless.md" && language === "sh";
   return isRecipe || isCompiled || isTemplate || `${path} ${language}` === "docs/reference/scenarios.md toml";
 }

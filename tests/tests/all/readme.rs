@@ -20,10 +20,9 @@ fn library_guide_matches_the_example() {
 fn state_machine_guides_show_only_compiled_code() {
     let bank_example = include_str!("../../../node/examples/bank.rs");
     assert!(bank_example.lines().count() <= 40, "the example must stay short");
-    for readme in [include_str!("../../../README.md"), include_str!("../../../node/README.md")] {
-        assert!(readme.contains(bank_example), "copy node/examples/bank.rs into the READMEs");
-        assert_blocks_come_from(bank_example, readme, "rust");
-    }
+    let readme = include_str!("../../../node/README.md");
+    assert!(readme.contains(bank_example), "copy node/examples/bank.rs into node/README.md");
+    assert_blocks_come_from(bank_example, readme, "rust");
     assert!(TUTORIAL.contains(bank_example), "copy node/examples/bank.rs into the tutorial");
     // The tutorial's other blocks are doctests.
     assert_blocks_come_from(include_str!("../../../node/src/node/tests/tutorial.rs"), TUTORIAL, "rust,ignore");
