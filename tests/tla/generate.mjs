@@ -13,7 +13,7 @@ const SETTINGS = [
 ];
 
 /** Returns a function that draws an integer from `low` to `high`, with a linear congruential generator. */
-export function randomIntegers(seed) {
+function randomIntegers(seed) {
   let state = Math.imul(seed + 1, 0x9e3779b1);
   return (low, high) => {
     state = (Math.imul(state, 1664525) + 1013904223) >>> 0;
