@@ -3,7 +3,7 @@
 //! A record holds an event, its node, its local and global time, and the record that caused it. Simulations, live
 //! clusters and trace files all produce the same records. Every view is computed from records alone.
 //!
-//! A view is reconstructed from records as follows (see `lab/sim/src/presentation/fold.rs`):
+//! A view is reconstructed from records as follows (see `lab/view/src/fold.rs`):
 //!
 //! - A node's volatile log results from applying all `WriteBegan` records, whose snapshots omit their data. Its durable
 //!   log results from the writes up to the last `Written`. A crash keeps the durable log plus the prefix of pending

@@ -28,7 +28,8 @@
 //! # Ok::<(), quorumscope_lab::scenario::ScenarioError>(())
 //! ```
 //!
-//! To test your own state machine under faults, use [`StateMachineTest`].
+//! To test your own state machine under faults, use [`StateMachineTest`]. The crate `quorumscope-view` turns a run's
+//! records into text and display data.
 
 pub mod adversary;
 mod application;
@@ -37,16 +38,18 @@ pub mod explore;
 pub mod keys;
 pub mod log_judge;
 pub mod model_check;
-pub mod presentation;
 pub mod protocols;
 pub mod scenario;
-mod session_ids;
+pub mod session_ids;
 pub mod sim;
+pub mod state;
 mod suggest;
-mod text;
+#[cfg(not(target_family = "wasm"))]
+#[doc(hidden)]
+pub mod testing;
+pub mod text;
 pub mod trace;
 pub mod twins;
-pub mod view;
 
 pub use application::{FailureKind, StateMachineTest, TestFailure, TestReport};
 pub use protocols::ProtocolName;

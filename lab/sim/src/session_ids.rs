@@ -21,7 +21,8 @@ pub(crate) fn next_session_id(client: ClientId) -> ClientId {
 }
 
 /// Returns the simulated client that uses this ID. Any other client owns its ID.
-pub(crate) fn owner(client: ClientId) -> ClientId {
+#[must_use]
+pub fn owner(client: ClientId) -> ClientId {
     if client.0 < SESSION_ID_LIMIT { ClientId(client.0 % STRIDE) } else { client }
 }
 

@@ -76,7 +76,7 @@ fn output_path(dir: &Path, protocol: &str) -> PathBuf {
 /// Reads and checks the handlers of `protocol` in the repository at `root`.
 fn read_handlers(root: &Path, protocol: &str) -> Result<ProtocolCode> {
     let read_file = |file: &str| fs::read_to_string(root.join(file)).with_context(|| format!("cannot read {file}"));
-    let paper_file = format!("lab/sim/src/protocols/{protocol}/paper.toml");
+    let paper_file = format!("lab/view/src/protocols/{protocol}/paper.toml");
     let paper: Paper = toml::from_str(&read_file(&paper_file)?).with_context(|| format!("invalid {paper_file}"))?;
 
     let dir = format!("core/{protocol}/src");

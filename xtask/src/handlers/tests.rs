@@ -31,7 +31,7 @@ const SOURCE: &str = r#"impl Raft {
 
 fn read_sample(source: &str) -> Result<ProtocolCode> {
     let root = tempfile::tempdir()?;
-    for (file, text) in [("lab/sim/src/protocols/raft/paper.toml", PAPER), ("core/raft/src/vote.rs", source)] {
+    for (file, text) in [("lab/view/src/protocols/raft/paper.toml", PAPER), ("core/raft/src/vote.rs", source)] {
         let path = root.path().join(file);
         fs::create_dir_all(path.parent().unwrap())?;
         fs::write(path, text)?;

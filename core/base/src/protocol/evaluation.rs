@@ -3,7 +3,7 @@
 //! A handler calls [`explain!`](crate::explain) at each rule of its paper. The executor attaches the reports to the
 //! record that began the step. They have no record id of their own, so a run has the same ids with and without them.
 //!
-//! `lab/sim/src/protocols/<name>/paper.toml` has the wording of each rule and the names of its operands.
+//! `lab/view/src/protocols/<name>/paper.toml` has the wording of each rule and the names of its operands.
 
 use core::fmt;
 use std::borrow::Cow;

@@ -6,50 +6,21 @@ use quorumscope_core::record::{AnyMessage, Body};
 use quorumscope_core::types::{LogIndex, NodeId, Time, TimeDelta};
 
 use super::{Attack, ClientAttack};
-use crate::check::linearizable::{self, Verdict};
 use crate::keys::Scheme;
 use crate::scenario::profile::{Profile, SHORTEST_RUN, generate};
 use crate::scenario::{ProtocolName, Run, Scenario, is_kind};
-use crate::view::{Content, View};
+use crate::state::Content;
+use crate::testing::attacks::{run_safely, scenario_toml};
 
 fn byzantine_protocols() -> impl Iterator<Item = &'static str> {
     ["pbft", "hotstuff", "hybrid"].into_iter().step_by(crate::sweep::stride())
 }
 
-/// The step budget of the linearizability check.
-const CHECK_BUDGET: u64 = 100_000;
-
 /// The latency of all links.
 const LATENCY: TimeDelta = TimeDelta::from_millis(5);
 
-/// The number of operations of the honest client.
-const OPERATIONS: u64 = 16;
-
-/// A scenario with one honest client, followed by `extra_toml`.
-fn scenario_toml(protocol: &str, extra_toml: &str) -> String {
-    format!(
-        "protocol = '{protocol}'\nnodes = 4\nuntil = '30s'\nnetwork.latency = '5ms'\n\
-         [[client]]\noperations = {OPERATIONS}\nthink = '20ms'\n{extra_toml}\n"
-    )
-}
-
 fn attack_step(node: &str, attack: &str) -> String {
     format!("[[step]]\nat = '0s'\nbyzantine = {{ node = {node}, as = ['{attack}'] }}\n")
-}
-
-/// Runs the scenario, and asserts that it is safe and that the honest client completes its operations.
-fn run_safely(protocol: &str, extra_toml: &str) -> Run {
-    let scenario = Scenario::from_toml(&scenario_toml(protocol, extra_toml)).expect("a scenario");
-    assert_eq!(Scenario::from_toml(&scenario.to_toml()).as_ref(), Ok(&scenario));
-    let mut run = Run::new(&scenario).expect("valid scenario");
-    run.run_to_end();
-
-    let history = run.simulation().history();
-    assert_eq!((run.error(), run.simulation().violations()), (None, &[][..]), "{protocol} {extra_toml}");
-    assert_eq!(linearizable::check(history, CHECK_BUDGET), Verdict::Linearizable, "{protocol} {extra_toml}");
-    let completed = history.completed_since(Default::default()).filter(|(_, at)| at.is_some());
-    assert_eq!(completed.count() as u64, OPERATIONS, "{protocol} {extra_toml}");
-    run
 }
 
 /// A message between two nodes that the network did not drop.
@@ -191,29 +162,6 @@ fn slow_state_delays_only_state_transfer() {
             assert!(is_kind("catch-up", &Content::Peer(message)), "{protocol}");
         }
         assert!(run.simulation().coverage().snapshots_installed > 0, "{protocol}");
-    }
-}
-
-/// Whichever side has the quorum, a leader's own rival write neither breaks nor stalls the cluster.
-#[test]
-fn equivocating_leader_invents_a_rival_for_a_single_client() {
-    for protocol in byzantine_protocols() {
-        for victims in ["'n4'", "['n3', 'n4']"] {
-            let mut shown_labels = Vec::new();
-            for liar in [1, 2] {
-                let step = format!("byzantine = {{ node = 'n{liar}', as = ['equivocate'], against = {victims} }}");
-                let mut view = View::default();
-                for record in run_safely(protocol, &format!("[[step]]\nat = '0s'\n{step}")).take_records() {
-                    view.fold(&record);
-                    if let Some(equivocation) = view.equivocation(NodeId(liar)) {
-                        shown_labels.extend(equivocation.faces.map(|face| face.label));
-                    }
-                }
-            }
-            // The hybrid gives a replica's own requests another meaning, so its rival need not appear.
-            let is_shown = shown_labels.iter().any(|label| label.ends_with("=evil"));
-            assert!(is_shown || protocol == "hybrid", "{protocol} against {victims}");
-        }
     }
 }
 

@@ -3,7 +3,7 @@
 use quorumscope_core::adversary::Forger;
 use quorumscope_core::crypto::{Domain, Family, Identity, SignatureCheck, Statement};
 use quorumscope_core::quorum::ByzantineQuorum;
-use quorumscope_core::record::{Body, Endpoint};
+use quorumscope_core::record::Endpoint;
 use quorumscope_core::rng::Rng;
 use quorumscope_core::types::{ClientId, NodeId};
 
@@ -15,7 +15,6 @@ use crate::scenario::profile::{ByzantineCount, FaultPlan, Profile, SHORTEST_RUN,
 use crate::scenario::{ProtocolName, Run, Scenario};
 use crate::sim::Coverage;
 use crate::sweep;
-use crate::view::View;
 
 /// The smallest cluster that tolerates one Byzantine node.
 const NODES: u32 = 4;
@@ -69,37 +68,6 @@ fn more_than_f_twins_break_agreement() {
                 .is_ok_and(|outcome| outcome.violates(AGREEMENT))
         };
         assert!((0..20).find(breaks_agreement).is_some(), "{}", protocol.name());
-    }
-}
-
-#[test]
-#[ignore = "slow without optimisation"]
-fn byzantine_run_is_deterministic_and_matches_records() {
-    for protocol in PROTOCOLS {
-        for seed in sweep::long::seeds(0..4) {
-            let scenario = generate_scenario(protocol, ByzantineCount::UpToFaulty, seed);
-            let unrecorded_digest = explore(&scenario).expect("valid scenario").digest;
-            let mut run = Run::new(&scenario).expect("valid scenario");
-            let mut view = View::default();
-            let mut is_attack_recorded = false;
-
-            loop {
-                for record in run.take_records() {
-                    view.fold(&record);
-                    is_attack_recorded |=
-                        matches!(&record.body, Body::BecameByzantine { attacks, .. } if !attacks.is_empty());
-                }
-                let simulator_view = run.simulation().view();
-                assert_eq!(view.nodes, simulator_view.nodes, "{} seed {seed}", protocol.name());
-                assert_eq!(view.convicted, simulator_view.convicted, "{} seed {seed}", protocol.name());
-                if !run.step() {
-                    break;
-                }
-            }
-
-            assert_eq!(run.simulation().digest(), unrecorded_digest);
-            assert!(is_attack_recorded, "the start of an attack is recorded");
-        }
     }
 }
 

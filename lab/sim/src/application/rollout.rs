@@ -19,7 +19,7 @@ use super::failure::{FailureKind, Finding};
 use super::replica::{self, SharedChecker};
 use super::schedule::{Request, UpgradePlan};
 use crate::sim::Simulation;
-use crate::view::Liveness;
+use crate::state::Liveness;
 
 const POLL_INTERVAL: TimeDelta = TimeDelta::from_millis(50);
 

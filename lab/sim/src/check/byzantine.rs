@@ -20,7 +20,7 @@ use super::execution::{Execution, describe, describe_both};
 use super::oracle::{Finding, vec_index};
 use super::property::{AGREEMENT, COMMIT_IS_DECIDED, DURABILITY, INTEGRITY, LOG_TIME, VALIDITY};
 use super::{AfterStep, Checks, StoredLog};
-use crate::view::Violation;
+use crate::state::Violation;
 
 /// A decided entry, and the first honest node to log it.
 #[derive(Clone, Debug)]

@@ -14,7 +14,6 @@ use super::*;
 use crate::check::property::NO_HONEST_CONVICTED;
 use crate::scenario::{Run, Scenario};
 use crate::sim::Simulation;
-use crate::view::View;
 
 #[test]
 fn only_conviction_of_honest_node_is_violation() {
@@ -73,29 +72,5 @@ fn checker_detects_framing_without_signature_checks() {
         };
         assert!(violation.detail.contains("records the honest node"), "{protocol}: {}", violation.detail);
         assert!(!violation.detail.contains("honest node n2"), "{protocol}: n2 is Byzantine: {}", violation.detail);
-    }
-}
-
-#[test]
-#[ignore = "slow without optimisation"]
-fn folded_convictions_match_simulator_state() {
-    let scenarios = [
-        include_str!("../../../../scenarios/pbft-convicted.toml"),
-        include_str!("../../../../scenarios/hotstuff-convicted.toml"),
-        include_str!("../../../../scenarios/hybrid-convicted.toml"),
-    ];
-    for text in scenarios {
-        let mut run = Run::new(&Scenario::from_toml(text).expect("valid scenario")).expect("valid scenario");
-        let mut view = View::default();
-        loop {
-            for record in run.take_records() {
-                view.fold(&record);
-            }
-            assert_eq!(view.convicted, run.simulation().view().convicted, "{} at {}", view.name, view.at);
-            if !run.step() {
-                break;
-            }
-        }
-        assert!(view.convicted.keys().eq([&NodeId(1)]), "{}: {:?}", view.name, view.convicted);
     }
 }

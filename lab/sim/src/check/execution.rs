@@ -14,7 +14,7 @@ use quorumscope_core::types::{Digest, LogIndex, NodeId, Time};
 
 use super::oracle::{Finding, vec_index};
 use super::property::STATE_MACHINE_SAFETY;
-use crate::view::Violation;
+use crate::state::Violation;
 
 /// The maximum number of violations reported per property and run. Once violated, a property can fail on every event.
 pub(crate) const MAX_FINDINGS_PER_PROPERTY: u32 = 16;

@@ -160,7 +160,7 @@ impl History {
     }
 
     /// Yields each completed request with the value that its client received.
-    pub(crate) fn responses(&self) -> impl Iterator<Item = ((ClientId, RequestNumber), Option<&str>)> {
+    pub fn responses(&self) -> impl Iterator<Item = ((ClientId, RequestNumber), Option<&str>)> {
         self.operations.iter().filter_map(|invocation| match &invocation.outcome {
             Outcome::Completed { returned, .. } => Some(((invocation.client, invocation.number), returned.as_deref())),
             Outcome::Pending | Outcome::Rejected => None,

@@ -21,13 +21,12 @@
 //! If the same values are written repeatedly, the search may need exponentially many steps (Gibbons and Korach). When
 //! the budget runs out, the result is *undecided*, and callers report it as neither a pass nor a failure.
 
-use crate::text::TemplateValue as _;
 use std::collections::BTreeMap;
 
 use quorumscope_core::internal::small_sort;
 use quorumscope_core::machine::any::AnyCommand;
 use quorumscope_core::machine::kv::Operation;
-use quorumscope_core::record::Names;
+use quorumscope_core::record::{Endpoint, Names};
 use quorumscope_core::types::{TimeDelta, WallTime};
 
 use super::block::{self, ABSENT, Block, NEVER, Value, ValueId};
@@ -267,7 +266,7 @@ impl<'a> KeyHistory<'a> {
         let summary = format!(
             "{client}{number} {operation} returned {}",
             self.describe_value(returned_id),
-            client = client.format(names)
+            client = names.given_or_id(Endpoint::Client(*client))
         );
 
         // Skip the values that were certainly overwritten before the invocation.

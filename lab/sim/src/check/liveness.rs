@@ -10,7 +10,7 @@ use quorumscope_core::types::{NodeId, Time, TimeDelta};
 
 use super::linearizable::History;
 use super::property::{CLIENT_REQUEST, LIVENESS};
-use crate::view::Violation;
+use crate::state::Violation;
 
 /// The liveness bound of a fault-free Raft cluster, in multiples of the maximum election timeout.
 pub const ELECTION_TIMEOUTS: u64 = 10;

@@ -49,7 +49,7 @@ use quorumscope_core::snapshot::{LogBase, Snapshot};
 use quorumscope_core::storage::DiskImage;
 use quorumscope_core::types::{Digest, LogIndex, NodeId, Term, Time};
 
-use crate::view::Violation;
+use crate::state::Violation;
 
 /// A node's state after a protocol step, as input to the checkers.
 #[derive(Clone, Copy, Debug)]

@@ -7,12 +7,11 @@
 
 use std::collections::VecDeque;
 
-use quorumscope_core::record::Names;
+use quorumscope_core::record::{Endpoint, Names};
 use quorumscope_core::types::{ClientId, LogIndex, NodeId, Term, Time, TimeDelta};
 
 use super::property::{COMMITS_UNDER_LOAD, LATENCY_UNDER_LOAD, REPLICAS_CONVERGE, VIEWS_STABILIZE};
-use crate::text::TemplateValue as _;
-use crate::view::Violation;
+use crate::state::Violation;
 
 /// A replica is *current* if it has applied all that was committed this many samples ago.
 pub(crate) const LAG_SAMPLES: u64 = 8;
@@ -207,7 +206,7 @@ impl ProgressChecks {
                 let detail = format!(
                     "{current_voters} honest voters are connected and current, but {} has had no response since {} ms, and \
                      the bound is {} ms: the committed index went from {} to {}",
-                    client.client.format(&self.names),
+                    self.names.given_or_id(Endpoint::Client(client.client)),
                     micros_to_millis(earlier.at.0),
                     micros_to_millis(self.bounds.response.0),
                     earlier.committed,
@@ -256,7 +255,7 @@ impl ProgressChecks {
                 let detail = format!(
                     "{} has completed only {operations} operations since {} ms, one in {} ms with pauses of up to {} \
                      ms, but the links and disks allow a mean latency of {} ms",
-                    client.client.format(&self.names),
+                    self.names.given_or_id(Endpoint::Client(client.client)),
                     micros_to_millis(earlier.at.0),
                     micros_to_millis(elapsed.0 / operations.max(1)),
                     micros_to_millis(client.max_think_time.0),

@@ -28,8 +28,8 @@ use super::property::{
     COMMIT_IS_DECIDED, ELECTION_SAFETY, LEADER_APPEND_ONLY, LEADER_COMPLETENESS, LOG_MATCHING, LOG_TIME,
 };
 use super::{AfterStep, Checks, StoredLog};
+use crate::state::Violation;
 use crate::text::format_term;
-use crate::view::Violation;
 
 /// The first copy of an entry in any log.
 #[derive(Clone, Debug)]

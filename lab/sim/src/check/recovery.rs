@@ -6,14 +6,13 @@
 
 use quorumscope_core::membership::{Membership, MembershipChange};
 use quorumscope_core::quorum::ByzantineQuorum;
-use quorumscope_core::record::Names;
+use quorumscope_core::record::{Endpoint, Names};
 use quorumscope_core::types::{ClientId, LogIndex, NodeId, Term, Time, TimeDelta, WallTime};
 
 use super::liveness::Unchecked;
 use super::log_time::TimeSample;
 use super::property::{CHANGES_FINISH, KEYS_EXPIRE, READINESS, REQUESTS_COMPLETE, TERMS_SETTLE, VOTERS_VOTE};
-use crate::text::TemplateValue as _;
-use crate::view::Violation;
+use crate::state::Violation;
 
 /// A voter must miss the commits of this many samples. It may miss a few, because a quorum does not wait for it.
 const MISSED_SAMPLES: u32 = 6;
@@ -211,7 +210,7 @@ impl RecoveryChecks {
         Some(sample.violation(
             REQUESTS_COMPLETE,
             None,
-            &format!("{client} has waited for a response", client = client.format(&self.names)),
+            &format!("{client} has waited for a response", client = self.names.given_or_id(Endpoint::Client(client))),
             since,
         ))
     }

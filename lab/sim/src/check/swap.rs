@@ -10,7 +10,6 @@
 //! Log time is not modelled, so a value with a TTL may expire at any moment. The previous value returned by an update
 //! is not checked either, because its revision is more precise.
 
-use crate::text::TemplateValue as _;
 use core::hash::{Hash, Hasher as _};
 use std::collections::BTreeMap;
 
@@ -18,7 +17,7 @@ use quorumscope_core::digest::DigestChain;
 use quorumscope_core::internal::small_sort;
 use quorumscope_core::machine::any::AnyCommand;
 use quorumscope_core::machine::kv::{Action, CommandResult, Condition, Operation, Revisions, WriteResult};
-use quorumscope_core::record::Names;
+use quorumscope_core::record::{Endpoint, Names};
 use quorumscope_core::types::TimeDelta;
 
 use super::history::{Invocation, Outcome};
@@ -392,7 +391,7 @@ fn describe_response(
         (_, Outcome::Completed { returned: Some(value), .. }) => value.clone(),
         _ => "nothing".into(),
     };
-    format!("{client}{number} {operation} returned \"{result}\"", client = client.format(names))
+    format!("{client}{number} {operation} returned \"{result}\"", client = names.given_or_id(Endpoint::Client(*client)))
 }
 
 #[cfg(test)]

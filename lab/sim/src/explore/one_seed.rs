@@ -12,7 +12,7 @@ use crate::check::liveness::Unchecked;
 use crate::check::property;
 use crate::scenario::{LINEARIZABILITY_BUDGET, Run, Scenario, ScenarioError};
 use crate::sim::{ActiveFaults, Coverage};
-use crate::view::Violation;
+use crate::state::Violation;
 
 /// The result of a run.
 #[derive(Clone, Debug)]

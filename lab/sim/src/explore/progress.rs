@@ -11,7 +11,7 @@ use crate::check::property::{CLIENT_REQUEST, COMMITS_UNDER_LOAD};
 use crate::check::recovery::{Guarantees, RecoveryChecks};
 use crate::scenario::{Run, StepCommand, postpone_to_first_request};
 use crate::sim::ActiveFaults;
-use crate::view::Violation;
+use crate::state::Violation;
 
 /// The number of samples within one liveness bound.
 const SAMPLES_PER_BOUND: u64 = 16;

@@ -1,4 +1,4 @@
-//! The protocol-specific parts of the laboratory.
+//! The protocol-specific parts of the simulator.
 //!
 //! There is one directory for each protocol in [`with_protocols!`](quorumscope_core::with_protocols).
 
@@ -7,10 +7,7 @@ pub mod hybrid;
 pub mod paxos;
 pub mod pbft;
 pub mod raft;
-pub(crate) mod replica;
 
-#[cfg(test)]
-mod paper_tests;
 mod spec;
 
 pub(crate) use spec::{Configure, ProtocolSpec, SettingField};

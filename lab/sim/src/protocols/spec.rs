@@ -14,7 +14,7 @@ use quorumscope_core::rules::Rule;
 use quorumscope_core::types::{NodeId, TimeDelta};
 
 use crate::sim::{AnyConfig, Setup, SetupError};
-use crate::view::Content;
+use crate::state::Content;
 
 /// The capabilities and the vocabulary of a protocol.
 pub(crate) struct ProtocolSpec {

@@ -12,7 +12,7 @@ use super::document::{Groups, Links, MemberChange, MessageTarget, Pattern, Selec
 use super::select::{Bindings, resolve, resolve_nodes};
 use crate::protocols::is_kind;
 use crate::sim::{MessageEvent, Simulation};
-use crate::view::Content;
+use crate::state::Content;
 
 /// A pattern with its endpoints resolved.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -148,9 +148,9 @@ impl Translate<Selectors, Ids> for ToIds<'_> {
             MessageTarget::Id(sequence) => return Ok(vec![RecordId { origin: NodeId(0), sequence: *sequence }]),
             MessageTarget::Pattern(pattern) => MessageFilter::new(self.simulation, self.bindings, pattern)?,
         };
-        let view = self.simulation.view();
+        let state = self.simulation.state();
         let mut matching_ids = Vec::new();
-        for ((id, _), message) in view.messages.iter() {
+        for ((id, _), message) in state.messages.iter() {
             let is_skipped = self.skip_held && message.held;
             if !is_skipped && filter.matches_parts(message.from, message.to, &message.content) {
                 matching_ids.push(*id);

@@ -19,8 +19,8 @@ use crate::check::linearizable;
 use crate::check::liveness::FaultFreePeriod;
 use crate::check::property::{CLIENT_REQUEST, LINEARIZABILITY, LIVENESS};
 use crate::sim::{NodeRef, Simulation};
+use crate::state::{OperationView, Violation};
 use crate::text;
-use crate::view::{OperationView, Violation};
 
 /// The step limit for the linearizability search. Correct runs need far fewer steps, and reaching the limit takes less
 /// than a second.

@@ -1,9 +1,8 @@
 //! Tests of initial logs and per-node settings.
 
-use quorumscope_core::types::{LogIndex, NodeId, Term, Time};
+use quorumscope_core::types::{NodeId, Term, Time};
 
 use crate::scenario::{Run, Scenario};
-use crate::view::View;
 
 fn parse_scenario(extra_toml: &str) -> Result<Scenario, String> {
     let text = format!("protocol = \"raft\"\nnodes = 5\nuntil = \"2s\"\n{extra_toml}");
@@ -12,61 +11,6 @@ fn parse_scenario(extra_toml: &str) -> Result<Scenario, String> {
 
 fn valid_scenario(extra_toml: &str) -> Scenario {
     parse_scenario(extra_toml).unwrap_or_else(|error| panic!("{error}"))
-}
-
-const INITIAL_LOGS: &str = r#"
-[protocol-config]
-election_timeout = ["10s", "20s"]
-[logs]
-n1 = "1 1 2 2"
-n2 = "1 1 2"
-n3 = "1 1 3"
-n4 = "1 1"
-n5 = "1 1"
-committed = 2
-[node.n2]
-disk = ["1ms", "1ms"]
-skew = "5ms"
-drift = 1.0002
-term = 4
-voted_for = "n3"
-heartbeat = "20ms"
-[[step]]
-timeout = "n2"
-[[step]]
-when = "n2 is in term 5"
-expect = { committed = { index = 2 }, not_committed = { index = 3 } }
-[[step]]
-when = { leader = "n2", committed = { index = 4 }, agree = true }
-within = "1s"
-[[expect]]
-always = true
-invariant = "any"
-"#;
-
-#[test]
-fn run_starts_with_given_logs() {
-    let scenario = valid_scenario(INITIAL_LOGS);
-    assert_eq!(Scenario::from_toml(&scenario.to_toml()).as_ref(), Ok(&scenario), "{}", scenario.to_toml());
-    let mut run = Run::new(&scenario).expect("valid scenario");
-
-    let mut view = View::default();
-    for record in &run.take_records() {
-        view.fold(record);
-    }
-    assert_eq!(view, run.simulation().view(), "the view is complete from the start");
-
-    let terms = |node: u32| view.nodes[&NodeId(node)].log.iter().map(|entry| entry.term.0).collect::<Vec<_>>();
-    assert_eq!(terms(1), [1, 1, 2, 2]);
-    assert_eq!(terms(3), [1, 1, 3]);
-    assert_eq!(terms(5), [1, 1]);
-
-    let term_and_vote = |node: u32| (view.nodes[&NodeId(node)].status.term, view.nodes[&NodeId(node)].status.voted_for);
-    assert_eq!(term_and_vote(1), (Term(3), None));
-    assert_eq!(term_and_vote(2), (Term(4), Some(NodeId(3))));
-    assert_eq!(view.decided.keys().copied().collect::<Vec<_>>(), [LogIndex(1), LogIndex(2)]);
-    run.run_to_end();
-    assert!(run.succeeded(), "{:?} {:?}", run.error(), run.expectations());
 }
 
 /// Raft paper §5.4.1: "the voter denies its vote if its own log is more up-to-date than that of the candidate".
@@ -91,7 +35,7 @@ fn nodes_start_in_a_term_that_explains_the_logs() {
         "n1 = '1 2 4', n2 = '1 2 4', n3 = '1 2 4', n4 = '1', n5 = '1 3', committed = 2",
     ] {
         let mut run = Run::new(&valid_scenario(&format!("logs = {{ {logs} }}"))).expect("valid scenario");
-        assert_eq!(run.simulation().view().nodes[&NodeId(5)].status.term, Term(4), "{logs}");
+        assert_eq!(run.simulation().state().nodes[&NodeId(5)].status.term, Term(4), "{logs}");
         run.run_to_end();
         assert_eq!(run.simulation().violations(), [], "{logs}");
     }

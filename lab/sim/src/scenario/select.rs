@@ -12,7 +12,7 @@ use quorumscope_core::types::NodeId;
 
 use super::document::Selector;
 use crate::sim::{NodeRef, Simulation};
-use crate::view::Liveness;
+use crate::state::Liveness;
 
 /// Maps each bound name to its endpoints.
 pub(super) type Bindings = LiteMap<String, Vec<Endpoint>>;

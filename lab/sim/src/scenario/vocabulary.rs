@@ -156,7 +156,7 @@ mod tests {
     use crate::explore::explore;
     use crate::scenario::profile::{Profile, SHORTEST_RUN, generate};
     use crate::scenario::{Run, is_kind};
-    use crate::view::Content;
+    use crate::state::Content;
 
     /// A protocol must list every counter that its runs increment.
     #[test]

@@ -2,12 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use quorumscope_core::types::NodeId;
-
 use super::profile::{Profile, SHORTEST_RUN, generate};
 use super::{ProtocolName, Run, Scenario};
 use crate::explore::explore;
-use crate::view::View;
 
 /// Four nodes and two clients with 12 operations each. `client_keys` are added to each client.
 fn two_client_scenario(protocol: ProtocolName, client_keys: &str, top_level_keys: &str) -> Scenario {
@@ -26,23 +23,6 @@ fn completed_run(scenario: &Scenario) -> Run {
     assert_eq!(run.simulation().violations(), []);
     assert_eq!(run.simulation().coverage().operations_ok, 24, "{}", scenario.protocol.name());
     run
-}
-
-#[test]
-fn churn_closes_sessions_in_every_protocol() {
-    for protocol in ProtocolName::ALL {
-        let mut run = completed_run(&two_client_scenario(protocol, "session_operations = 4", ""));
-        let mut view = View::default();
-        for record in run.take_records() {
-            view.fold(&record);
-        }
-        let simulation = run.simulation();
-        assert_eq!(view.clients, simulation.view().clients);
-        assert_eq!(simulation.coverage().sessions_closed, 4);
-        assert_eq!(simulation.node(NodeId(1)).expect("n1 exists").machine.open_count(), 2);
-        let ids: BTreeSet<u64> = simulation.history().responses().map(|((client, _), _)| client.0).collect();
-        assert_eq!(ids, [1, 2, 1_001, 1_002, 2_001, 2_002].into());
-    }
 }
 
 #[test]

@@ -7,7 +7,7 @@ use quorumscope_core::types::TimeDelta;
 
 use super::protocol::SimProtocol;
 use super::world::World;
-use crate::view::Liveness;
+use crate::state::Liveness;
 
 /// The faults that are active at one moment of a run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -42,7 +42,7 @@ fn hung_disk_bounds_backlog_and_node_catches_up() {
         let mut run = start_run(protocol, "max_backlog_bytes = 8192", steps);
         run.run_until(Time(59_000_000));
         assert!(run.simulation().decided().len() > 60, "{protocol:?} continues without the node");
-        let pending_writes = run.simulation().view().nodes[&NodeId(4)].writing.len();
+        let pending_writes = run.simulation().state().nodes[&NodeId(4)].writing.len();
         assert!(
             (1..=17).contains(&pending_writes),
             "{protocol:?} has {pending_writes} pending writes of at least 1 KiB"
@@ -77,7 +77,7 @@ fn full_task_queue_causes_no_election() {
             expect = [{{ at = '60s', applied_equal = true, linearizable = true, all_answered = true }}]"
         );
         let mut run = Run::new(&Scenario::from_toml(&text).unwrap()).unwrap();
-        let terms = |run: &Run| Vec::from_iter(run.simulation().view().nodes.values().map(|node| node.status.term));
+        let terms = |run: &Run| Vec::from_iter(run.simulation().state().nodes.values().map(|node| node.status.term));
         run.run_until(Time(1_000_000));
         let initial_terms = terms(&run);
         run.set_recording(false);

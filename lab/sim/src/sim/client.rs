@@ -15,7 +15,7 @@ use quorumscope_core::rng::Rng;
 use quorumscope_core::types::{MonoTime, NodeId, RecordId, RequestNumber, Time};
 
 use super::setup::ClientSetup;
-use crate::view::{ClientView, OperationView, ReplyView};
+use crate::state::{ClientView, OperationView, ReplyView};
 
 /// The maximum number of operations per client that are kept for display.
 pub(crate) const VISIBLE_OPERATIONS: usize = 1_024;
@@ -106,7 +106,7 @@ impl SimClient {
 }
 
 /// Records a replica's reply for display. Keeps only the newest reply of each replica.
-pub(crate) fn record_reply(operation: &mut OperationView, reply: ReplyView) {
+pub fn record_reply(operation: &mut OperationView, reply: ReplyView) {
     operation.replies.retain(|earlier| earlier.by != reply.by);
     if operation.replies.len() < MAX_MEMBERS {
         operation.replies.push(reply);
@@ -114,7 +114,7 @@ pub(crate) fn record_reply(operation: &mut OperationView, reply: ReplyView) {
 }
 
 /// Records a sent request for display.
-pub(crate) fn record_request(view: &mut ClientView, request: OperationView) {
+pub fn record_request(view: &mut ClientView, request: OperationView) {
     // A retry updates the operation that is already displayed.
     if let Some(existing) = view.operation_mut(request.number) {
         existing.attempts = request.attempts;

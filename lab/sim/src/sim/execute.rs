@@ -25,7 +25,7 @@ use super::queue::Event;
 use super::recorder::RecordingLevel;
 use super::world::{World, event_index};
 use crate::check::property::BROKEN_INVARIANT;
-use crate::view::Liveness;
+use crate::state::Liveness;
 
 /// The number of events between two checks of the buffers. It is prime, so that a periodic run samples every node.
 pub(super) const BUFFER_CHECK_INTERVAL: u64 = 251;

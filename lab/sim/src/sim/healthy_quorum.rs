@@ -11,7 +11,7 @@ use super::setup::NodeSetup;
 use super::world::{SimNode, World};
 use crate::check::liveness::Unchecked;
 use crate::protocols::{ProtocolName, Settings};
-use crate::view::Liveness;
+use crate::state::Liveness;
 
 /// The longest election timeout must cover this many message delays, each with a sync.
 const ELECTION_HOPS: u64 = 4;

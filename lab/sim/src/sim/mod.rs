@@ -63,7 +63,7 @@ use quorumscope_core::types::{Digest, Incarnation, LogIndex, NodeId, Term, Time}
 pub use active_faults::ActiveFaults;
 pub(crate) use any_protocol::AnyConfig;
 use any_protocol::AnyProtocol;
-pub(crate) use client::{record_reply, record_request};
+pub use client::{record_reply, record_request};
 pub use coverage::Coverage;
 pub use driver::link_driver;
 pub use fault::CommandError;
@@ -72,7 +72,7 @@ pub use initial_state::{InvalidStart, MAX_INITIAL_ENTRIES};
 pub(crate) use machine::MachineFactory;
 #[cfg(test)]
 pub(crate) use network::Links;
-pub(crate) use network::choose_copy;
+pub use network::choose_copy;
 pub(crate) use progress::Conditions;
 pub(crate) use protocol::{Replica, Routing, SimProtocol};
 pub use quorumscope_core::sim::{HUNG_LATENCY, TRUE_RATE_PPM};
@@ -81,14 +81,14 @@ pub use setup::{ClientSetup, MachineSetup, Network, NodeSetup, Setup, SetupError
 use signing::Signing;
 pub(crate) use signing::signers_of;
 pub(crate) use transit::MessageEvent;
-pub(crate) use watch::MAX_VIOLATIONS;
+pub use watch::MAX_VIOLATIONS;
 pub(crate) use world::CLUSTER;
 use world::World;
 
 use crate::check::linearizable::History;
 use crate::check::liveness::Unchecked;
 use crate::check::recovery::Sample;
-use crate::view::{Liveness, OperationView, View, Violation};
+use crate::state::{ClusterState, Liveness, OperationView, Violation};
 
 /// A simulation run. Cloning forks the run; unchanged state is shared between the forks.
 #[derive(Clone)]
@@ -291,17 +291,10 @@ impl Simulation {
         world!(self, world => world.events)
     }
 
-    /// The current view, computed directly from the simulator's state. Tests compare it with the fold of the records.
+    /// A copy of the current state of all nodes, clients and links.
     #[must_use]
-    pub fn view(&self) -> View {
-        world!(self, world => world.view())
-    }
-
-    /// Whether `folded` equals the current [`view`](Self::view), apart from the time and the last record id. Time
-    /// advances between records, and records that are not emitted still consume sequence numbers.
-    #[must_use]
-    pub fn matches_view(&self, folded: &View) -> bool {
-        View { at: folded.at, last: folded.last, ..self.view() } == *folded
+    pub fn state(&self) -> ClusterState {
+        world!(self, world => world.state())
     }
 
     /// Returns the property violations found so far.

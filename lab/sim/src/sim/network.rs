@@ -314,7 +314,7 @@ impl<M: Clone> Links<M> {
 
 /// Chooses the copy that a record refers to if it names only the message: the earliest that is due and not held, else a
 /// held one, else the next to arrive. The simulator and `View::fold` both use this rule.
-pub(crate) fn choose_copy<T>(now: Time, copies: impl Iterator<Item = (Option<Time>, u32, bool, T)>) -> Option<T> {
+pub fn choose_copy<T>(now: Time, copies: impl Iterator<Item = (Option<Time>, u32, bool, T)>) -> Option<T> {
     const DUE: u8 = 0;
     const HELD: u8 = 1;
     const IN_FLIGHT: u8 = 2;

@@ -27,7 +27,7 @@ fn assert_variants_agree(protocol: ProtocolName, nodes: u32, seed: u64, plan: &F
     let monomorphized = monomorphized.simulation();
     let dispatched = dispatched.simulation();
     let context = format!("{} seed {seed}", protocol.name());
-    assert!(monomorphized.view() == dispatched.view(), "{context}: another view");
+    assert!(monomorphized.state() == dispatched.state(), "{context}: another state");
     assert_eq!(monomorphized.violations(), dispatched.violations(), "{context}");
     assert_eq!(monomorphized.coverage(), dispatched.coverage(), "{context}");
     assert_eq!(monomorphized.decided(), dispatched.decided(), "{context}");

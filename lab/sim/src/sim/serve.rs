@@ -21,7 +21,7 @@ use super::recorder::Stamp;
 use super::turns;
 use super::world::{World, event_index};
 use crate::session_ids;
-use crate::view::{OperationView, ReplyView};
+use crate::state::{OperationView, ReplyView};
 
 impl<P: SimProtocol> World<P> {
     /// Opens a client's first session, or replaces an expired one. No command executes without a session.

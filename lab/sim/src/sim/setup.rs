@@ -138,7 +138,8 @@ pub struct MachineSetup {
 
 impl MachineSetup {
     /// Builds the initial state machine.
-    pub(crate) fn initial_machine(self) -> Sessions<AnyMachine> {
+    #[must_use]
+    pub fn initial_machine(self) -> Sessions<AnyMachine> {
         if self.change_history && self.kind == MachineKind::Kv {
             return self.with_sessions(AnyMachine::Kv(KeyValue::default()));
         }

@@ -1,6 +1,4 @@
-//! Views computed directly from the simulator's state.
-//!
-//! Tests compare the cluster's view with the one folded from the records. The web UI never shows it.
+//! Copies the simulator's state into the plain data of [`crate::state`].
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,17 +13,17 @@ use super::Setup;
 use super::network::{Flight, Packet};
 use super::protocol::SimProtocol;
 use super::world::{SimNode, World};
-use crate::view::{ClockView, Content, Liveness, MessageView, NodeView, View, WaitingMessage};
+use crate::state::{ClockView, ClusterState, Content, Liveness, MessageView, NodeView, WaitingMessage};
 
 impl<P: SimProtocol> World<P> {
-    /// Builds the view of the current state.
-    pub(crate) fn view(&self) -> View {
+    /// Copies the current state.
+    pub(crate) fn state(&self) -> ClusterState {
         // `collect` would add a sorting routine to the wasm modules.
         let mut messages = BTreeMap::new();
         for (_, flight) in self.links.iter() {
             messages.insert((flight.id, flight.copy), message_view(flight));
         }
-        View {
+        ClusterState {
             at: self.now,
             last: Some(self.recorder.last_id()),
             protocol: P::name(&self.config).into(),
@@ -39,13 +37,7 @@ impl<P: SimProtocol> World<P> {
             cut: self.links.cut.clone(),
             convicted: self.convicted.clone(),
             decided: self.decided.as_ref().clone(),
-            snapshots: Default::default(),
-            byzantine_messages: Default::default(),
             violations: self.violations.clone(),
-            tabs: Default::default(),
-            gaps: 0,
-            ended: false,
-            failures: Vec::new(),
         }
     }
 

@@ -35,7 +35,7 @@ fn pbft_write_waits_for_three_syncs() {
         assert_eq!(run.simulation().coverage().operations_ok, WRITES, "{nodes} nodes, {sync_ms} ms");
 
         run.run_to_end();
-        for node in run.simulation().view().nodes.values() {
+        for node in run.simulation().state().nodes.values() {
             assert_eq!(node.durable, node.status.applied, "a deferred write is synced in the end");
         }
     }

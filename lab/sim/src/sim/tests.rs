@@ -2,13 +2,10 @@
 
 use quorumscope_core::entry::DurabilityClass;
 use quorumscope_core::machine::kv::Operation;
-use quorumscope_core::membership::MembershipChange;
-use quorumscope_core::protocol::ReadConsistency;
-use quorumscope_core::protocols::raft::{SnapshotConfig, Switches};
+use quorumscope_core::protocols::raft::Switches;
 use quorumscope_core::record::{
     Body, Command, Direction, EarlyAckOutcome, Endpoint, OperationResult, Record, RequestError, Verdict,
 };
-use quorumscope_core::rng::Rng;
 use quorumscope_core::types::{ClientId, LogIndex, NodeId, RecordId, Time, TimeDelta};
 
 use quorumscope_core::record::Role;
@@ -17,160 +14,10 @@ use quorumscope_core::rules::Rule;
 use super::*;
 use crate::check::linearizable;
 use crate::sweep;
+use crate::testing::random_faults::{lossy_raft_setup, new_simulation, run_with_faults};
 
 /// The step budget of the linearizability check.
 const CHECK_BUDGET: u64 = 1_000_000;
-
-/// The RNG stream of the random commands.
-const COMMAND_RNG_STREAM: u64 = 99;
-
-/// The probability that a random command follows an event, in parts per million.
-const COMMAND_PPM: u32 = 25_000;
-
-fn lossy_raft_setup(seed: u64) -> Setup {
-    let nodes: Vec<_> = (1..=3).map(NodeId).collect();
-    let workload = Workload::new(200, 3, (TimeDelta(1_000), TimeDelta(20_000)));
-    let client = |id| ClientSetup::manual(ClientId(id));
-    let snapshots = SnapshotConfig { threshold: 20, retained_entries: 3, chunk_bytes: 64, ..SnapshotConfig::default() };
-    let mut settings = crate::protocols::Settings::default();
-    settings.raft.config.snapshots = snapshots;
-    Setup {
-        name: "test".into(),
-        protocol: crate::protocols::ProtocolName::Raft,
-        settings,
-        voters: nodes.clone(),
-        rules: Switches::all_on(),
-        signer: Default::default(),
-        zones: Vec::new(),
-        names: Default::default(),
-        nodes,
-        clients: vec![client(1), ClientSetup { workload: Some(workload), ..client(2) }],
-        seed,
-        network: Network { drop_ppm: 20_000, duplicate_ppm: 20_000, ..Network::default() },
-        disk: (TimeDelta(500), TimeDelta(15_000)),
-        machine: MachineSetup::default(),
-        node_overrides: Vec::new(),
-        committed: LogIndex(0),
-    }
-}
-
-fn new_simulation(seed: u64) -> Simulation {
-    Simulation::new(lossy_raft_setup(seed)).expect("a valid setup")
-}
-
-/// Generates a random command, which may be invalid in the current state.
-fn random_command(rng: &mut Rng, simulation: &Simulation) -> Command {
-    let node = |rng: &mut Rng| NodeId(u32::try_from(rng.below(3)).unwrap_or(0) + 1);
-    let messages: Vec<RecordId> = simulation.messages_in_flight().collect();
-    let message = |rng: &mut Rng| {
-        let position = usize::try_from(rng.below(messages.len() as u64)).unwrap_or(0);
-        messages.get(position).copied().unwrap_or_default()
-    };
-    let endpoint = |rng: &mut Rng| match rng.below(4) {
-        0 => Endpoint::Client(ClientId(rng.below(2) + 1)),
-        _ => Endpoint::Node(node(rng)),
-    };
-    match rng.below(34) {
-        0 | 1 => Command::Crash(node(rng)),
-        2..=5 => Command::Restart(node(rng)),
-        6 => Command::Pause(node(rng)),
-        7 | 8 => Command::Resume(node(rng)),
-        9 => Command::Timeout(node(rng)),
-        10 => Command::Cut(Direction { from: endpoint(rng), to: endpoint(rng) }),
-        11 => Command::Partition(vec![vec![node(rng)]]),
-        12 | 13 => Command::Heal,
-        14 => Command::Hold(message(rng)),
-        15 => Command::Drop(message(rng)),
-        16 | 17 => Command::Deliver(message(rng)),
-        18 => Command::Duplicate(message(rng)),
-        19 => Command::Skew { node: node(rng), by: TimeDelta(rng.below(200_000)) },
-        20 => Command::Drift { node: node(rng), rate_ppm: 900_000 + u32::try_from(rng.below(200_000)).unwrap_or(0) },
-        21 => Command::Disk { node: node(rng), latency: (TimeDelta(500), TimeDelta(1_000 + rng.below(30_000))) },
-        22 => Command::LoseDisk(node(rng)),
-        24 | 25 => Command::Snapshot(node(rng)),
-        23 => Command::HealLink(Direction { from: endpoint(rng), to: endpoint(rng) }),
-        26..=28 => {
-            let nodes = vec![node(rng)];
-            let mut change = MembershipChange::default();
-            match rng.below(5) {
-                0 => change.add = nodes,
-                1 => change.promote = nodes,
-                2 => change.remove = nodes,
-                3 => change.observe = nodes,
-                _ => change.demote = nodes,
-            }
-            Command::Reconfigure { node: node(rng), change }
-        }
-        29 | 30 => Command::Transfer { from: node(rng), to: node(rng) },
-        31 | 32 => {
-            // This test makes clocks jump, so lease reads would be unsafe.
-            let consistency = if rng.below(3) == 0 { ReadConsistency::Stale } else { ReadConsistency::Index };
-            Command::Read { to: Some(node(rng)), consistency, query: Operation::Get { key: "hand".into() }.encode() }
-        }
-        _ => {
-            let value = rng.bits().to_string();
-            let operation = Operation::Set { key: "hand".into(), value }.encode();
-            Command::Propose { to: Some(node(rng)), operation }
-        }
-    }
-}
-
-/// Runs with random faults until `until`, calling `observe` after each event and each command.
-fn run_with_faults(simulation: &mut Simulation, seed: u64, until: Time, mut observe: impl FnMut(&mut Simulation)) {
-    let mut rng = Rng::new(seed, COMMAND_RNG_STREAM);
-    observe(simulation);
-    while simulation.now() < until && simulation.step() {
-        observe(simulation);
-        if rng.chance_ppm(COMMAND_PPM) {
-            let command = random_command(&mut rng, simulation);
-            // An invalid command changes nothing.
-            let _ = simulation.command(&command);
-            observe(simulation);
-        }
-    }
-}
-
-#[test]
-fn folded_records_match_world_view_after_every_event() {
-    let mut coverage = Coverage::default();
-    for seed in sweep::long::seeds(0..80) {
-        let mut view = View::default();
-        let mut simulation = new_simulation(seed);
-        run_with_faults(&mut simulation, seed, Time(20_000_000), |simulation| {
-            for record in simulation.take_records() {
-                view.fold(&record);
-            }
-            let world = simulation.view();
-            // Time and record ids also advance without an emitted record, so exclude them from the comparison.
-            view.at = world.at;
-            view.last = world.last;
-            assert!(view == world, "seed {seed} at {}: {}", world.at, describe_difference(&view, &world));
-        });
-        coverage.add(simulation.coverage());
-    }
-    let Coverage { crashes, restarts, pauses, lost_writes, lost_disks, duplicated, reordered, joint, .. } = coverage;
-    let counters = [crashes, restarts, pauses, lost_writes, lost_disks, duplicated, reordered, joint];
-    assert!(!sweep::long::is_complete() || counters.iter().all(|count| *count > 0), "{coverage:?}");
-}
-
-fn describe_difference(fold: &View, world: &View) -> String {
-    for (id, node) in &world.nodes {
-        if fold.nodes.get(id) != Some(node) {
-            return format!("{id}: fold {:#?}\nworld {node:#?}", fold.nodes.get(id));
-        }
-    }
-    for (id, message) in &world.messages {
-        if fold.messages.get(id) != Some(message) {
-            return format!("{id:?}: fold {:?}\nworld {message:?}", fold.messages.get(id));
-        }
-    }
-    let extra: Vec<_> = fold.messages.keys().filter(|key| !world.messages.contains_key(key)).collect();
-    format!(
-        "extra messages {extra:?}; clients equal: {}; cuts equal: {}",
-        fold.clients == world.clients,
-        fold.cut == world.cut
-    )
-}
 
 #[test]
 fn recording_does_not_change_digest_or_event_count() {
@@ -217,7 +64,7 @@ fn invalid_command_fails_without_changing_state() {
     let mut simulation = new_simulation(5);
     simulation.run_until(Time(500_000));
     let digest = simulation.digest();
-    let view = simulation.view();
+    let state = simulation.state();
     let invalid_commands = [
         Command::Crash(NodeId(9)),
         Command::Restart(NodeId(1)),
@@ -235,7 +82,7 @@ fn invalid_command_fails_without_changing_state() {
         assert!(simulation.command(&command).is_err(), "{command:?}");
     }
     assert_eq!(simulation.digest(), digest);
-    assert!(simulation.view() == view);
+    assert!(simulation.state() == state);
 }
 
 #[test]
@@ -300,9 +147,9 @@ fn client_reports_failure_only_if_all_attempts_rejected() {
         let operation = Operation::Get { key: "x".into() }.encode();
         simulation.command(&Command::Propose { to, operation }).expect("a client");
         simulation.run_until(Time(6_000_000));
-        let view = simulation.view();
+        let state = simulation.state();
         let completion =
-            view.clients[&ClientId(1)].operations.last().and_then(|operation| operation.completion.clone());
+            state.clients[&ClientId(1)].operations.last().and_then(|operation| operation.completion.clone());
         let (_, verdict, _) = completion.expect("the client gave up");
         verdict
     };
@@ -329,8 +176,8 @@ fn client_reopens_expired_session() {
         simulation.command(&Command::Heal).expect("healing succeeds");
         simulation.run_until(Time(40_000_000));
 
-        let view = simulation.view();
-        let operations = &view.clients[&ClientId(2)].operations;
+        let state = simulation.state();
+        let operations = &state.clients[&ClientId(2)].operations;
         let is_ok = |operation: &OperationView| matches!(operation.completion, Some((_, Verdict::Ok, _)));
         let sessions_opened = operations.iter().filter(|view| view.operation.opens_session()).count();
         let ok_count = operations.iter().filter(|operation| is_ok(operation)).count();
@@ -386,8 +233,8 @@ fn relaxed_writes_stay_pending_until_result_arrives() {
         setup.clients[1].class = DurabilityClass::Relaxed;
         let mut simulation = Simulation::new(setup).expect("valid");
         simulation.run_until(Time(10_000_000));
-        let view = simulation.view();
-        let operations = &view.clients[&ClientId(2)].operations;
+        let state = simulation.state();
+        let operations = &state.clients[&ClientId(2)].operations;
         for operation in operations.iter().filter(|operation| operation.early.is_some()) {
             let is_safe = operation.early == Some(EarlyAckOutcome::Safe);
             let is_committed = (1..=simulation.decided().len() as u64).any(|index| {
@@ -404,7 +251,7 @@ fn relaxed_writes_stay_pending_until_result_arrives() {
             simulation.history().completed_since(Time(0)).filter(|(_, responded_at)| responded_at.is_none()).count();
         let is_pending =
             |view: &&OperationView| !matches!(view.completion, Some((_, Verdict::Ok | Verdict::Failed, _)));
-        let all_operations = view.clients.values().flat_map(|client| &client.operations).map(AsRef::as_ref);
+        let all_operations = state.clients.values().flat_map(|client| &client.operations).map(AsRef::as_ref);
         assert_eq!(
             pending_count,
             all_operations.filter(is_pending).filter(|view| !view.operation.opens_session()).count()

@@ -16,7 +16,7 @@ use super::recorder::Stamp;
 use super::world::{SimNode, World};
 use crate::check::log_time::TimeSample;
 use crate::check::property::LOG_TIME;
-use crate::view::Liveness;
+use crate::state::Liveness;
 
 impl<P: SimProtocol> SimNode<P> {
     /// Returns the node's local clocks, including wall clock jumps. The wall clock saturates at 0.

@@ -15,7 +15,7 @@ use super::queue::Event;
 use super::recorder::Stamp;
 use super::snapshot::content_of;
 use super::world::World;
-use crate::view::{Content, Liveness};
+use crate::state::{Content, Liveness};
 
 /// A message send or delivery, as observed by scenarios.
 #[derive(Clone, Debug)]

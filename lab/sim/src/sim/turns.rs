@@ -11,7 +11,7 @@ use super::protocol::SimProtocol;
 use super::queue::Event;
 use super::world::{SimNode, World, event_index};
 use crate::protocols::ProtocolName;
-use crate::view::Liveness;
+use crate::state::Liveness;
 
 /// The keys, in the order of the clients. Further clients share them.
 const KEYS: [&str; 3] = ["x", "y", "z"];

@@ -21,10 +21,10 @@ use super::world::{SimNode, World};
 use crate::check::early::{EarlyOutcome, RequestKey};
 use crate::check::property::{self, BOUNDED_MEMORY, BROKEN_INVARIANT, NO_HONEST_CONVICTED};
 use crate::check::{AfterStep, StoredLog, check_conviction};
-use crate::view::{ConvictedView, Violation};
+use crate::state::{ConvictedView, Violation};
 
 /// The maximum number of violations stored per run. Further ones add no information.
-pub(crate) const MAX_VIOLATIONS: usize = 256;
+pub const MAX_VIOLATIONS: usize = 256;
 
 impl<P: SimProtocol> World<P> {
     /// Reports a change of the node's in-memory log to the checkers.

@@ -44,7 +44,7 @@ use crate::check::Checks;
 use crate::check::early::EarlyAcks;
 use crate::check::linearizable::History;
 use crate::check::log_time::TimeBound;
-use crate::view::{ConvictedView, Liveness, Violation};
+use crate::state::{ConvictedView, Liveness, Violation};
 
 /// The cluster id of every simulation.
 pub(crate) const CLUSTER: u64 = 1;

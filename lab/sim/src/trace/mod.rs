@@ -421,4 +421,4 @@ fn describe_parse_error(error: &serde_json::Error) -> String {
 }
 
 #[cfg(test)]
-pub(crate) mod tests;
+mod tests;

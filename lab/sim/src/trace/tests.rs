@@ -288,7 +288,7 @@ fn bodies() -> Vec<Body> {
 }
 
 /// A record of every kind.
-pub(crate) fn records() -> Vec<Record> {
+fn records() -> Vec<Record> {
     let mut records = Vec::new();
     for (sequence, body) in (1..).zip(bodies()) {
         let cause = if sequence > 1 { Some(record_id(sequence - 1)) } else { None };

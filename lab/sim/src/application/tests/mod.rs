@@ -5,7 +5,6 @@
 mod banks;
 mod guide;
 mod time;
-mod traces;
 mod upgrade;
 
 use core::fmt::Debug;

@@ -17,8 +17,8 @@ use crate::check::early::{CommittedLog, RequestKey};
 use crate::check::execution::{Execution, describe, describe_both, describe_content};
 use crate::check::property::{COMMIT_IS_DECIDED, DECIDED_IS_FINAL};
 use crate::check::{AfterStep, ByzantineChecks, Checks, StoredLog};
-use crate::text::TemplateValue as _;
-use crate::view::Violation;
+use crate::state::Violation;
+use crate::text::format_ballot;
 
 const TERM_NOUN: &str = "ballot";
 
@@ -104,8 +104,8 @@ fn describe_conflict(instance: u64, first: &Vote, second: &Vote, names: &Names) 
     }
     format!(
         "instance {instance} chose {first_value} in ballot {}, but {second_value} in ballot {}",
-        first.ballot.format(names),
-        second.ballot.format(names)
+        format_ballot(first.ballot, names),
+        format_ballot(second.ballot, names)
     )
 }
 

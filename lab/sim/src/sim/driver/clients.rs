@@ -26,7 +26,7 @@ use crate::adversary::pick;
 use crate::check::property::{LINEARIZABILITY, REJECTION_IS_FINAL};
 use crate::sim::client::SimOperation;
 use crate::sim::execute::tag;
-use crate::view::Liveness;
+use crate::state::Liveness;
 
 /// The time that a response takes to reach its client. Without it, rejected operations could follow each other forever.
 const RESPONSE_LATENCY: TimeDelta = TimeDelta::from_millis(1);

@@ -13,7 +13,7 @@ use quorumscope_core::types::{NodeId, RecordId};
 
 use super::{DriverEvent, Drivers, World, host};
 use crate::sim::network::Delivery;
-use crate::view::Liveness;
+use crate::state::Liveness;
 
 /// The capacity of a paused node's socket buffers, in packets.
 const MAX_BUFFERED: usize = 256;

@@ -28,7 +28,7 @@ use super::any_protocol::AnyProtocol;
 use super::driver_port::{DriverInput, DriverLayer, DriverPort};
 use super::queue::Event;
 use super::setup::SetupError;
-use crate::view::Liveness;
+use crate::state::Liveness;
 use clients::Call;
 use host::DrivenNode;
 use links::LinkPacket;

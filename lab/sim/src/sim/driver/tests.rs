@@ -5,7 +5,6 @@ use quorumscope_core::types::{NodeId, Time};
 
 use crate::scenario::{ProtocolName, Run, Scenario};
 use crate::sim::WorldVariant;
-use crate::view::View;
 
 fn parse_scenario(protocol: ProtocolName, extra_toml: &str) -> Scenario {
     let nodes = if protocol.is_bft() { 4 } else { 3 };
@@ -46,31 +45,6 @@ fn commands_complete_on_any_node_despite_loss() {
         let simulation = run.simulation();
         assert!(run.scenario().nodes.iter().all(|node| simulation.operations().any(|operation| operation.to == *node)));
         assert_eq!(simulation.coverage().forwarded_commands > 0, !protocol.is_bft());
-    }
-}
-
-#[test]
-fn records_and_forks_reproduce_run() {
-    let extra_toml = "client = [{ driver = true, operations = 9 }]
-        step = [
-            { at = '1s', crash = 'n2' },
-            { at = '1100ms', propose = { to = 'n2', set = { key = 'x', value = '1' } } },
-            { at = '2s', restart = 'n2' },
-        ]";
-    for protocol in [ProtocolName::Raft, ProtocolName::Pbft] {
-        let mut run = Run::new(&parse_scenario(protocol, extra_toml)).unwrap();
-        run_until_second(&mut run, 1);
-        let mut fork = run.clone();
-        fork.set_recording(false);
-        run_until_second(&mut run, 3);
-        run_until_second(&mut fork, 3);
-        assert_eq!(run.simulation().digest(), fork.simulation().digest());
-
-        let mut view = View::default();
-        for record in run.take_records() {
-            view.fold(&record);
-        }
-        assert!(run.simulation().matches_view(&view));
     }
 }
 

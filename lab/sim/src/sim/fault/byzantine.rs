@@ -15,8 +15,8 @@ use super::CommandError;
 use crate::adversary::{Attack, AttackPlan, ByzantineNode, check_effective, check_targeted};
 use crate::sim::protocol::SimProtocol;
 use crate::sim::world::{World, rng_stream};
+use crate::state::Liveness;
 use crate::suggest::unknown;
-use crate::view::Liveness;
 
 impl<P: SimProtocol> World<P> {
     pub(super) fn make_byzantine(

@@ -10,7 +10,7 @@ use super::CommandError;
 use crate::sim::protocol::SimProtocol;
 use crate::sim::recorder::Stamp;
 use crate::sim::world::World;
-use crate::view::Liveness;
+use crate::state::Liveness;
 
 // The kinds of command that target a message, as they are hashed into the run's digest.
 const HOLD_TAG: u8 = 1;

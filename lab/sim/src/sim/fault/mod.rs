@@ -19,7 +19,7 @@ use super::protocol::SimProtocol;
 use super::recorder::Stamp;
 use super::setup::check_range;
 use super::world::World;
-use crate::view::Liveness;
+use crate::state::Liveness;
 use request::ManualRequest;
 
 /// The maximum clock rate that a command may set, in parts per million: ten times real time.

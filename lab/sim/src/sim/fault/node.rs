@@ -21,7 +21,7 @@ use crate::sim::protocol::SimProtocol;
 use crate::sim::queue::Event;
 use crate::sim::setup::check_range;
 use crate::sim::world::{World, event_index};
-use crate::view::{Liveness, last_committed_on_disk};
+use crate::state::{Liveness, last_committed_on_disk};
 
 impl<P: SimProtocol> World<P> {
     pub(super) fn crash(&mut self, node: NodeId, command: &Command) -> Result<(), CommandError> {

@@ -18,8 +18,8 @@ use crate::sim::client::SimOperation;
 use crate::sim::epochs::check_voters_only;
 use crate::sim::protocol::SimProtocol;
 use crate::sim::world::World;
+use crate::state::Liveness;
 use crate::text;
-use crate::view::Liveness;
 
 /// A manually submitted client request.
 #[derive(Clone, Copy, Debug, Default)]

@@ -25,7 +25,7 @@ use super::protocol::SimProtocol;
 use super::setup::{ClientSetup, NodeSetup, Setup};
 use super::world::{SimNode, World};
 use crate::check::progress::{ClientSample, ProgressChecks, ReplicaSample, Sample};
-use crate::view::Liveness;
+use crate::state::Liveness;
 use bounds::CatchUpBound;
 pub(crate) use bounds::Conditions;
 

@@ -1,0 +1,9 @@
+//! Text and display data for HotStuff.
+
+mod board;
+pub(crate) mod event_text;
+pub(crate) mod messages;
+pub(crate) mod phases;
+mod picture;
+pub(crate) mod presentation;
+mod tally;

@@ -1,0 +1,51 @@
+//! Display settings for Raft.
+
+use quorumscope_core::record::Role;
+use quorumscope_core::rules::Rule;
+use quorumscope_lab::state::NodeView;
+
+use super::{causes, picture, rationale, rounds};
+use crate::event_text::Rationale;
+use crate::presentation::{Presentation, Sections};
+use crate::text::text;
+use crate::view_model::{Tally, TallyContext};
+
+pub(crate) static PRESENTATION: Presentation = Presentation {
+    title: "Raft",
+    hard_state_phrase: "its term and vote",
+    persistence: (rationale::PERSISTENT, &[Rule::PersistVoteBeforeReply, Rule::PersistAppendBeforeReply]),
+    new_disk_rules: &[Rule::LostStoreDoesNotVote],
+    sections: Sections {
+        network: "Raft §5.1, §5.5",
+        clients: "Raft §8",
+        retries: "Raft §8; thesis §6.3",
+        snapshots: rationale::SNAPSHOT.section(),
+    },
+    commit_rationale: rationale::COMMIT,
+    commit_rules: &[Rule::MajorityQuorum, Rule::CommitOwnTermOnly],
+    conflict_rationale: Rationale(rationale::CONFLICT.principle(), rationale::COMMIT.section()),
+    commit_sentence: "Entry {entry} is committed: a majority has it on disk.",
+    tally: candidate_tally,
+    rejects_log,
+    commit_support: causes::commit_support,
+    explain_committed: causes::explain_committed,
+    explain_uncommitted: causes::explain_uncommitted,
+    leader_rounds: |records, lookup, view, leader| rounds::heartbeat_rounds(records, lookup, view, leader),
+    message_label: picture::message_label,
+    node_sets: picture::node_sets,
+    ..Presentation::BASE
+};
+
+/// A pre-candidate asks about the next term without entering it (thesis, §9.6).
+fn candidate_tally(context: TallyContext<'_>) -> Option<Tally> {
+    let status = &context.node.status;
+    let (term, label) =
+        if status.role == Role::PreCandidate { (status.term.next(), "pre-votes") } else { (status.term, "votes") };
+    context.candidate_tally(text!("term {term}", term), label)
+}
+
+/// Whether the voter's log is more up-to-date (§5.4.1): the higher last term wins, then the longer log.
+fn rejects_log(voter: &NodeView, candidate: &NodeView) -> bool {
+    let last_term_and_index = |node: &NodeView| (node.term_at(node.last_index()), node.last_index());
+    last_term_and_index(voter) > last_term_and_index(candidate)
+}

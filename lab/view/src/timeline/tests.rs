@@ -1,0 +1,437 @@
+//! Tests of the timeline.
+
+use std::collections::BTreeMap;
+
+use quorumscope_core::protocols::raft::Switches;
+use quorumscope_core::record::{Body, Command, Names, Record};
+use quorumscope_core::types::{ClientId, LogIndex, MonoTime, NodeId, RecordId, Term, Time, TimeDelta};
+use quorumscope_lab::protocols::ProtocolName;
+use quorumscope_lab::scenario::Run;
+use quorumscope_lab::scenario::profile::{Profile, SHORTEST_RUN, generate};
+use quorumscope_lab::sim::{ClientSetup, MachineSetup, Network, Setup, Simulation, Workload};
+
+use super::{EncodedRecords, Key, MAX_MARKS, MarkKind, Timeline};
+use crate::View;
+use crate::search::Query;
+use crate::step::{Step, find};
+
+/// A large prime, so that its multiples visit the positions in a scattered order.
+const SCATTER_STRIDE: usize = 7_919;
+
+/// Three Raft nodes under load, which crash and restart one after the other.
+fn run_with_crashes() -> Simulation {
+    let nodes: Vec<_> = (1..=3).map(NodeId).collect();
+    let workload = Workload::new(100, 2, (TimeDelta(1_000), TimeDelta(9_000)));
+    let setup = Setup {
+        name: "test".into(),
+        protocol: ProtocolName::Raft,
+        settings: Default::default(),
+        voters: nodes.clone(),
+        rules: Switches::all_on(),
+        signer: Default::default(),
+        zones: Vec::new(),
+        names: Default::default(),
+        nodes,
+        clients: vec![ClientSetup { workload: Some(workload), ..ClientSetup::manual(ClientId(1)) }],
+        seed: 5,
+        network: Network { duplicate_ppm: 50_000, ..Network::default() },
+        disk: (TimeDelta(500), TimeDelta(2_000)),
+        machine: MachineSetup::default(),
+        node_overrides: Vec::new(),
+        committed: LogIndex(0),
+    };
+    let mut simulation = Simulation::new(setup).expect("valid");
+    simulation.run_until(Time(1_500_000));
+    for node in 1..=3 {
+        simulation.command(&Command::Crash(NodeId(node))).expect("it runs");
+        simulation.run_until(simulation.now() + TimeDelta(700_000));
+        simulation.command(&Command::Restart(NodeId(node))).expect("it crashed");
+    }
+    simulation.run_until(Time(5_000_000));
+    simulation
+}
+
+#[test]
+fn seek_matches_fold_from_start() {
+    let records = run_with_crashes().take_records();
+    let mut timeline = Timeline::compressed();
+    timeline.push(records.clone());
+    assert!(records.len() > 3_000, "{}", records.len());
+    let mut views = vec![View::default()];
+    for record in &records {
+        let mut view = views.last().expect("not empty").clone();
+        view.fold(record);
+        views.push(view);
+    }
+
+    let length = records.len();
+    let forward = (0..length).step_by(97);
+    let backward = (0..=length).rev().step_by(61);
+    let scattered = (0..200).map(|step| (step * SCATTER_STRIDE) % (length + 1));
+    for position in forward.chain(backward).chain(scattered) {
+        assert!(*timeline.view_at(position as u64) == views[position], "position {position}");
+    }
+}
+
+#[test]
+fn marks_track_crashes_restarts_and_leaders() {
+    let mut timeline = Timeline::compressed();
+    timeline.push(run_with_crashes().take_records());
+    let count = |kind| timeline.marks().iter().filter(|mark| mark.kind == kind).count();
+    assert_eq!((count(MarkKind::Crash), count(MarkKind::Restart)), (3, 3));
+    assert_eq!(count(MarkKind::Leader), timeline.terms().len());
+    let ended = timeline.terms().iter().filter(|band| band.to.is_some()).count();
+    assert_eq!(timeline.terms().len() - ended, 1);
+    assert!(ended >= 1);
+}
+
+#[test]
+fn arrival_matches_delivery_time() {
+    let records = run_with_crashes().take_records();
+    let mut timeline = Timeline::compressed();
+    timeline.push(records.clone());
+    let mut delivery_count = 0;
+    for record in &records {
+        if let Body::Delivered { message } = record.body {
+            let arrivals = [0, 1].map(|copy| timeline.arrival(message, copy));
+            assert!(arrivals.contains(&Some(record.at)));
+            delivery_count += 1;
+        }
+    }
+    assert!(delivery_count > 300, "{delivery_count}");
+}
+
+#[test]
+fn truncate_then_push_restores_timeline() {
+    let records = run_with_crashes().take_records();
+    let mut timeline = Timeline::compressed();
+    timeline.push(records.clone());
+    let position = records.len() as u64 / 2;
+    let expected_view = timeline.view_at(position).clone();
+
+    timeline.truncate_after(position);
+    assert_eq!(timeline.len(), position);
+    assert!(*timeline.view_at(u64::MAX) == expected_view);
+
+    timeline.push(records[records.len() / 2..].to_vec());
+    let mut full_timeline = Timeline::compressed();
+    full_timeline.push(records);
+    assert_eq!(timeline.marks(), full_timeline.marks());
+    assert_eq!(timeline.terms(), full_timeline.terms());
+    assert!(timeline.view_at(u64::MAX) == full_timeline.view_at(u64::MAX));
+}
+
+#[test]
+fn drop_oldest_adds_gap_and_preserves_views() {
+    let records = run_with_crashes().take_records();
+    let mut full_timeline = Timeline::compressed();
+    let mut timeline = Timeline::compressed();
+    full_timeline.push(records.clone());
+    timeline.push(records.clone());
+
+    timeline.drop_oldest(1_000);
+    assert_eq!((timeline.len(), timeline.dropped()), (records.len() as u64 - 1_000, 1_000));
+    assert_eq!(timeline.marks().first().map(|mark| mark.kind), Some(MarkKind::Gap));
+    for position in (0..=timeline.len()).step_by(211) {
+        let mut expected = full_timeline.view_at(position + 1_000).clone();
+        expected.gaps += 1_000;
+        assert!(*timeline.view_at(position) == expected, "position {position}");
+    }
+}
+
+#[test]
+fn hybrid_switch_mark_follows_its_record() {
+    let timeline = run_scenario(include_str!("../../../../scenarios/hybrid-under-attack.toml"), 5_000_000);
+    let switches: Vec<_> = timeline.marks().iter().filter(|mark| mark.kind == MarkKind::Switch).collect();
+    assert!(switches.len() >= 3, "{switches:?}");
+    for mark in switches {
+        let record = timeline.record(mark.position - 1).expect("a mark stands right after its record");
+        assert_eq!((record.at, record.node), (mark.at, mark.node));
+        let line =
+            crate::event_list::event_line(&record, timeline.protocol(), |_| None, Names::NONE).expect("it has a line");
+        assert!(line.text.contains("switched to PBFT"), "{}", line.text);
+    }
+}
+
+fn run_scenario(toml: &str, until_us: u64) -> Timeline {
+    use quorumscope_lab::scenario::Scenario;
+    let mut run = Run::new(&Scenario::from_toml(toml).expect("it is a scenario")).expect("it can run");
+    run.run_until(Time(until_us));
+    let mut timeline = Timeline::compressed();
+    timeline.push(run.take_records());
+    timeline
+}
+
+#[test]
+fn new_epoch_gets_exactly_one_mark() {
+    for (toml, until_us) in [
+        (include_str!("../../../../scenarios/pbft-members.toml"), 9_000_000),
+        (include_str!("../../../../scenarios/hotstuff-members.toml"), 9_000_000),
+        (include_str!("../../../../scenarios/pbft-replaces-convicted.toml"), 9_000_000),
+        (include_str!("../../../../scenarios/hybrid-members.toml"), 18_000_000),
+    ] {
+        let mut timeline = run_scenario(toml, until_us);
+        let marks: Vec<_> = timeline.marks().iter().copied().filter(|mark| mark.kind == MarkKind::Epoch).collect();
+        let [mark] = marks.as_slice() else { panic!("{marks:?}") };
+        let record = timeline.record(mark.position - 1).expect("its record");
+        let line = crate::event_list::event_line(&record, timeline.protocol(), |_| None, Names::NONE);
+        assert!(line.expect("it has a line").text.contains("begins epoch 1"));
+        assert_eq!(timeline.view_at(mark.position - 1).epoch, 0);
+        assert_eq!(timeline.view_at(mark.position).epoch, 1);
+
+        // The leaders before the mark belong to epoch 0, and the later ones to epoch 1.
+        let bands = timeline.terms().to_vec();
+        let epochs: Vec<u64> = bands.iter().map(|band| band.epoch).collect();
+        assert!(epochs.is_sorted() && epochs.first() == Some(&0) && epochs.last() == Some(&1), "{epochs:?}");
+        let end = timeline.view_at(u64::MAX);
+        for (band, epoch) in bands.iter().zip(epochs) {
+            assert_eq!((band.from >= mark.at, end.epoch_of(band.term)), (epoch == 1, epoch), "{band:?}");
+        }
+        let voter_epochs = end.voters.iter().map(|voter| end.nodes[voter].epoch());
+        assert_eq!(
+            voter_epochs.filter(|epoch| *epoch == 1).count(),
+            end.voters.len(),
+            "every voter is in the new epoch"
+        );
+    }
+}
+
+#[test]
+fn restarted_primary_of_past_view_is_not_leader() {
+    let mut timeline = run_scenario(include_str!("../../../../scenarios/pbft-silent-primary.toml"), 4_200_000);
+    let restarts: Vec<_> = timeline.marks().iter().copied().filter(|mark| mark.kind == MarkKind::Restart).collect();
+    let [restart] = restarts.as_slice() else { panic!("{restarts:?}") };
+    let crash = timeline.marks().iter().find(|mark| mark.kind == MarkKind::Crash).expect("n1 crashes");
+    assert_eq!(timeline.terms()[0].to, Some(crash.at), "a crashed node does not lead");
+    let is_later_leader_mark = |mark: &&super::Mark| mark.kind == MarkKind::Leader && mark.at >= restart.at;
+    assert_eq!(
+        timeline.marks().iter().filter(is_later_leader_mark).count(),
+        0,
+        "n1 comes back as the primary of view 0"
+    );
+    assert_eq!(timeline.terms().iter().filter(|band| band.to.is_none()).count(), 1);
+
+    // n1 resumes its old role, but the view does not show it as the leader.
+    let position = (restart.position..).find(|position| {
+        let view = timeline.view_at(*position);
+        view.nodes.get(&NodeId(1)).is_some_and(|node| node.status.role == quorumscope_core::record::Role::Leader)
+    });
+    let view = timeline.view_at(position.expect("n1 believes that it leads"));
+    let n1 = view.nodes.get(&NodeId(1)).expect("it is there");
+    assert!(!view.is_leader(n1) && view.leader() != Some(NodeId(1)));
+    assert_eq!(view.role_display(n1).text, "old primary");
+}
+
+#[test]
+fn silent_leader_band_ends_with_its_view() {
+    let toml = "name = \"silent\"\nprotocol = \"pbft\"\nnodes = 4\nseed = 3\nuntil = \"4s\"\n\
+        [[step]]\nat = \"500ms\"\nbyzantine = { node = \"n1\", as = [\"silent\"] }\n\
+        [[step]]\nat = \"1s\"\npropose = { set = { key = \"x\", value = \"1\" } }\n";
+    let timeline = run_scenario(toml, 4_000_000);
+    let bands = timeline.terms();
+    assert!(bands.len() >= 2, "{bands:?}");
+    assert_eq!(bands[0].leader, NodeId(1));
+    let end = bands[0].to.expect("the view has ended, although n1 does not know");
+    assert!(end > Time(1_000_000) && end <= bands[1].from, "{bands:?}");
+}
+
+/// The first records of a run with heavy faults.
+fn generated_records(protocol: ProtocolName, seed: u64) -> Vec<Record> {
+    const RECORD_COUNT: usize = 14_000;
+    let mut run =
+        Run::new(&generate(protocol, 4, seed, &Profile::Heavy.plan(), SHORTEST_RUN, &[])).expect("it can run");
+    let mut records = Vec::new();
+    while records.len() < RECORD_COUNT && run.step() {
+        records.extend(run.take_records());
+    }
+    records
+}
+
+/// Gives each node its own series of IDs, as in a live cluster. The records are then not sorted by ID.
+fn use_nodes_as_origins(records: &mut [Record]) {
+    let origins: BTreeMap<RecordId, NodeId> =
+        records.iter().map(|record| (record.id, record.node.unwrap_or(NodeId(0)))).collect();
+    for record in records {
+        let message = match &mut record.body {
+            Body::Delivered { message }
+            | Body::Departed { message, .. }
+            | Body::Dropped { message, .. }
+            | Body::Held { message } => Some(message),
+            _ => None,
+        };
+        for id in [Some(&mut record.id), record.cause.as_mut(), message].into_iter().flatten() {
+            id.origin = origins[id];
+        }
+    }
+}
+
+/// The texts that the debugger shows for the step at `position`.
+fn debugger_rows(timeline: &mut Timeline, position: u64) -> Option<String> {
+    let step = Step::starting_at(timeline, position)?;
+    let rules = Vec::from_iter(step.rules.iter().map(|row| &row.values));
+    let variables = Vec::from_iter(step.variables.iter().map(|variable| (&variable.before, &variable.after)));
+    let sent = Vec::from_iter(step.sent.iter().map(|message| (message.id, &message.name)));
+    let input = (&step.input.name, &step.input.fields);
+    Some(format!("{:?}", (step.before..step.after, input, rules, variables, sent, &step.events, &step.effects)))
+}
+
+/// Checks `timeline` against `all_records`, of which it has dropped the oldest, and against an uncompressed timeline.
+fn assert_matches_list(timeline: &mut Timeline, all_records: &[Record], case: &str) {
+    let dropped = timeline.dropped() as usize;
+    let records = &all_records[dropped..];
+    assert_eq!(timeline.len(), records.len() as u64, "{case}");
+    let positions: BTreeMap<RecordId, usize> = records.iter().zip(0..).map(|(record, at)| (record.id, at)).collect();
+    let samples: Vec<usize> = (0..40).map(|step| step * SCATTER_STRIDE % records.len()).collect();
+
+    let mut view = View::default();
+    let mut views = BTreeMap::new();
+    for (run_position, record) in all_records.iter().enumerate() {
+        if run_position >= dropped && samples.contains(&(run_position - dropped)) {
+            views.insert(run_position - dropped, View { gaps: view.gaps + dropped as u64, ..view.clone() });
+        }
+        view.fold(record);
+    }
+    assert!(*timeline.end_view() == View { gaps: view.gaps + dropped as u64, ..view }, "{case}");
+
+    let mut plain = Timeline::new();
+    plain.push(all_records.to_vec());
+    plain.drop_oldest(dropped);
+    for sample in samples {
+        let record = &records[sample];
+        let position = sample as u64;
+        let case = format!("{case}, position {position}");
+        assert!(*timeline.view_at(position) == views[&sample], "{case}");
+        assert_eq!(timeline.position_at(record.at), records.partition_point(|other| other.at <= record.at) as u64);
+
+        let is_from_n2 = |other: &Record| other.node == Some(NodeId(2)) && !matches!(other.body, Body::Dropped { .. });
+        let last_of_n2 = records[..sample].iter().rposition(is_from_n2).map(|last| last as u64);
+        assert_eq!(timeline.last_record_of(NodeId(2), position), last_of_n2, "{case}");
+
+        let window = position.saturating_sub(3_000)..position;
+        let last_rejection = window.clone().rfind(|earlier| Key::Rejection.matches(&records[*earlier as usize]));
+        assert_eq!(timeline.last_rejection(window), last_rejection, "{case}");
+
+        let step_position = (position..timeline.len()).find_map(|next| find::step_containing(&plain, next));
+        if let Some(step_position) = step_position {
+            assert_eq!(debugger_rows(timeline, step_position), debugger_rows(&mut plain, step_position), "{case}");
+        }
+        let window_end = record.at + TimeDelta::from_millis(50);
+        assert!(timeline.lanes(record.at, window_end) == plain.lanes(record.at, window_end), "{case}");
+        timeline.release_unused();
+    }
+
+    let queries = ["n1 commit", "vote"].map(|text| Query::parse(text).expect("it is not blank"));
+    for (position, record) in (0..).zip(records) {
+        let reader = timeline.reader();
+        assert_eq!(reader.record(position), Some(record), "{case}");
+        let lookup = |id| records.get(*positions.get(&id)?);
+        if let Some(cause) = record.cause {
+            assert_eq!(reader.record_by_id(cause), lookup(cause), "{case}");
+        }
+        for query in &queries {
+            let expected = query.matches(record, plain.protocol(), lookup, plain.names());
+            assert_eq!(
+                query.matches(record, reader.protocol(), |id| reader.record_by_id(id), reader.names()),
+                expected
+            );
+        }
+        match record.body {
+            Body::Departed { message, arrives, duplicate: false } => {
+                assert_eq!((reader.departure(message, 0), reader.arrival(message, 0)), (Some(position + 1), arrives));
+            }
+            Body::Departed { message, .. } => assert_eq!(reader.departure(message, 1), plain.departure(message, 1)),
+            Body::Decided { index, .. } => assert_eq!(reader.decision(index), Some(position), "{case}"),
+            _ => {}
+        }
+    }
+    assert_eq!(timeline.record(timeline.len()), None);
+    let pieces: Vec<_> = timeline.export().collect();
+    assert!(pieces.iter().flat_map(EncodedRecords::iter).eq(records.iter().cloned()), "{case}");
+}
+
+/// Each case drops records, returns to the past and continues, at positions that vary in relation to the blocks.
+#[test]
+fn compressed_timeline_matches_plain_list() {
+    for (seed, protocol) in (0..).zip(ProtocolName::ALL.into_iter().cycle().take(10)).step_by(crate::sweep::stride()) {
+        let case = format!("{}, seed {seed}", protocol.name());
+        let mut records = generated_records(protocol, seed);
+        assert!(records.len() > 9_000, "{case}: {}", records.len());
+        if seed % 2 == 1 {
+            use_nodes_as_origins(&mut records);
+        }
+        let mut timeline = Timeline::compressed();
+        for batch in records.chunks(1 + seed as usize * 300) {
+            timeline.push_encoded(&EncodedRecords::new(batch), &mut |_, _, _| {});
+        }
+        assert_matches_list(&mut timeline, &records, &case);
+
+        // The first cut falls into the block of the dropped records.
+        let dropped = 1_024 + seed as usize * 37;
+        timeline.drop_oldest(dropped);
+        for kept in [7_168, 100] {
+            timeline.truncate_after(kept as u64);
+            assert_matches_list(&mut timeline, &records[..dropped + kept], &case);
+        }
+        // This drop reaches into the open block.
+        timeline.drop_oldest(50);
+        timeline.push(records[dropped + 100..].to_vec());
+        assert_matches_list(&mut timeline, &records, &case);
+    }
+}
+
+/// A record without a node or a cause, whose time is its sequence number.
+pub(super) fn record(sequence: u64, body: Body) -> Record {
+    Record {
+        id: RecordId { origin: NodeId(0), sequence },
+        cause: None,
+        at: Time(sequence),
+        node: None,
+        mono: MonoTime(0),
+        body,
+        evaluations: Vec::new(),
+    }
+}
+
+#[test]
+fn thinning_keeps_recent_keyframes_and_all_views() {
+    let keyframe_positions = |timeline: &Timeline| Vec::from_iter(timeline.keyframes.iter().map(|(at, _)| at / 4_096));
+    let mut timeline = Timeline::compressed();
+    for batch in 0..41 {
+        let gaps = (batch * 4_096..(batch + 1) * 4_096).map(|sequence| record(sequence, Body::Gap { missing: None }));
+        timeline.push(gaps.collect());
+        timeline.thin_out_keyframes();
+    }
+    assert_eq!(keyframe_positions(&timeline), Vec::from_iter([0, 4, 8].into_iter().chain(9..41)));
+
+    // Each record counts one gap.
+    for position in [30_000, 16_383, 16_384, 1, 100_000] {
+        assert_eq!(timeline.view_at(position).gaps, position);
+    }
+    timeline.drop_oldest(timeline.keyframe_position(30_000));
+    timeline.thin_out_keyframes();
+    assert_eq!(keyframe_positions(&timeline)[..3], [0, 4, 5]);
+}
+
+#[test]
+fn late_fault_is_marked_after_many_commits() {
+    let commit_count = 5 * MAX_MARKS as u64;
+    let commit = |sequence| record(sequence, Body::Decided { index: LogIndex(sequence), term: Term(1) });
+    let mut timeline = Timeline::compressed();
+    timeline.push(vec![record(0, Body::Crashed { survived: None })]);
+    timeline.push((1..commit_count).map(commit).collect());
+    timeline.push(vec![record(commit_count, Body::Crashed { survived: None })]);
+
+    assert!(timeline.marks().len() <= MAX_MARKS);
+    assert_eq!(timeline.marks().iter().filter(|mark| mark.kind == MarkKind::Crash).count(), 2);
+    assert_eq!(timeline.decision(LogIndex(2)), Some(2));
+}
+
+#[test]
+fn logs_share_equal_entries() {
+    let mut timeline = Timeline::compressed();
+    timeline.push(run_with_crashes().take_records());
+    let view = timeline.view_at(timeline.len() - 1_000);
+    let index = LogIndex(5);
+    let entries: Vec<_> = view.nodes.values().map(|node| node.entry(index).expect("it is not compacted")).collect();
+    assert!(entries.iter().all(|entry| std::sync::Arc::ptr_eq(entry, entries[0])));
+}
