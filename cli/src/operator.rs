@@ -6,9 +6,9 @@
 
 use quorumscope_core::record::{Body, Names, Record};
 use quorumscope_core::types::{NodeId, Time};
-use quorumscope_lab::presentation::explanation;
-use quorumscope_lab::presentation::operator::OperatorOutcome;
 use quorumscope_lab::scenario::ProtocolName;
+use quorumscope_view::causes;
+use quorumscope_view::operator::OperatorOutcome;
 use serde::Serialize;
 
 use crate::report;
@@ -99,7 +99,7 @@ struct OutcomeGroup<'a> {
 
 impl OutcomeGroup<'_> {
     fn to_report(&self, protocol: ProtocolName, names: &Names) -> ResponseReport {
-        let mut text = explanation::explain(self.record, protocol, |_| None, names).sentence;
+        let mut text = causes::explain(self.record, protocol, |_| None, names).sentence;
         if let [_, others @ ..] = self.nodes.as_slice()
             && !others.is_empty()
         {

@@ -12,7 +12,7 @@ use quorumscope_lab::check::property::BROKEN_INVARIANT;
 use quorumscope_lab::scenario::Scenario;
 use quorumscope_lab::scenario::share::{self, ShareLink};
 use quorumscope_lab::sim::Coverage;
-use quorumscope_lab::view::Violation;
+use quorumscope_lab::state::Violation;
 use serde::Serialize;
 use serde_json::Value;
 

@@ -11,10 +11,10 @@ use std::sync::Arc;
 use quorumscope_core::record::{Body, Endpoint, Names, Record};
 use quorumscope_core::rules::Rule;
 use quorumscope_core::types::{NodeId, RecordId, Time};
-use quorumscope_lab::presentation::explanation::{self, Explanation, premises};
-use quorumscope_lab::presentation::narrate;
 use quorumscope_lab::scenario::{ProtocolName, is_kind, parse_duration, unknown};
-use quorumscope_lab::view::Content;
+use quorumscope_lab::state::Content;
+use quorumscope_view::causes::{self, Explanation, premises};
+use quorumscope_view::event_list;
 use serde_json::json;
 
 use crate::failure::Failure;
@@ -120,12 +120,12 @@ impl ShowOptions {
             if !self.matches_filters(record, message.as_ref(), records, nodes) {
                 continue;
             }
-            let line = narrate::event_line(record, protocol, lookup, names).map(|line| line.text);
+            let line = event_list::event_line(record, protocol, lookup, names).map(|line| line.text);
             if line.is_none() && !self.is_selected(&record.body) {
                 continue;
             }
 
-            let explanation = explanation::explain(record, protocol, lookup, names);
+            let explanation = causes::explain(record, protocol, lookup, names);
             let reasons = if self.reasons { format_reasons(&explanation, rules_off) } else { String::new() };
             // With `--reasons`, print the full explanation, which adds the deciding values to the short line.
             let (sentence, has_full_stop) = match line {

@@ -11,7 +11,7 @@ use quorumscope_core::record::{Body, Record};
 use quorumscope_core::types::RecordId;
 use quorumscope_lab::scenario::{ProtocolName, Run, Scenario};
 use quorumscope_lab::trace::{MAX_LINE_BYTES, Reader, Summary};
-use quorumscope_lab::view::View;
+use quorumscope_view::View;
 use serde_json::json;
 
 use crate::analysis::convert;

@@ -6,12 +6,12 @@
 
 use quorumscope_core::record::{Endpoint, Names, Record};
 use quorumscope_core::types::{MonoTime, NodeId, RecordId, Time};
-use quorumscope_lab::presentation::narrate::{self, Importance};
-use quorumscope_lab::presentation::view_model;
 use quorumscope_lab::protocols::ProtocolName;
 use quorumscope_lab::scenario::ExpectationResult;
+use quorumscope_lab::state::{MessageView, NodeView, OperationView, Violation};
 use quorumscope_lab::trace;
-use quorumscope_lab::view::{MessageView, NodeView, OperationView, View, Violation};
+use quorumscope_view::event_list::{self, Importance};
+use quorumscope_view::{View, view_model};
 use serde::Serialize;
 
 /// The TypeScript declarations of the shapes in this file and of the options that callers pass.
@@ -157,7 +157,7 @@ impl RecordShape {
         with_line: bool,
         names: &Names,
     ) -> Self {
-        let narration = narrate::event_line(record, protocol, lookup, names);
+        let narration = event_list::event_line(record, protocol, lookup, names);
         Self {
             id: record.id.to_string(),
             cause: record.cause.map(|cause| cause.to_string()),

@@ -10,6 +10,7 @@ use quorumscope_core::record::Command;
 use quorumscope_core::types::{NodeId, Time};
 use quorumscope_lab::scenario::{ExpectationResult, ProtocolName, Run, Scenario, protocol, share};
 use quorumscope_lab::sim::CommandError;
+use quorumscope_view::View;
 use wasm_bindgen::JsValue;
 use wasm_bindgen::prelude::wasm_bindgen;
 
@@ -158,7 +159,7 @@ impl Simulation {
     /// Returns the current state of the nodes, clients and network.
     #[wasm_bindgen(unchecked_return_type = "View")]
     pub fn view(&self) -> JsValue {
-        let mut view = self.run.simulation().view();
+        let mut view = View::of(self.run.simulation());
         view.ended = self.run.finished();
         convert::to_js_object(&ViewShape::from(&view))
     }

@@ -8,6 +8,7 @@
 use quorumscope_core::rules::Rule;
 use quorumscope_figure::{challenges, rich_text};
 use quorumscope_lab::scenario::ProtocolName;
+use quorumscope_view::ProtocolExt as _;
 
 use crate::lessons::Lesson;
 use crate::scenarios::papers::{self, PAPER_RUNS};

@@ -9,6 +9,7 @@ use quorumscope_figure::challenges::{self, Challenge};
 use quorumscope_figure::lessons::{self, Lesson};
 use quorumscope_figure::{Error, Figure, MAX_RECORDS, Overrides, Script, is_blank, rich_text};
 use quorumscope_lab::scenario::{Run, Scenario};
+use quorumscope_view::ProtocolExt as _;
 
 use super::options::{Kind, Options, parse_time};
 use super::poster::{self, Exercise};

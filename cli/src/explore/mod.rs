@@ -20,7 +20,7 @@ use std::time::Duration;
 
 use quorumscope_core::types::Time;
 use quorumscope_lab::explore::{Outcome, explore, shrink};
-use quorumscope_lab::view::Violation;
+use quorumscope_lab::state::Violation;
 use quorumscope_server::config::parse_duration;
 
 use crate::failure::Failure;

@@ -5,10 +5,10 @@ use std::io::{self, BufWriter, Seek as _, Write as _};
 use std::path::{Path, PathBuf};
 
 use quorumscope_core::record::Record;
-use quorumscope_lab::presentation::summary::Summary;
-use quorumscope_lab::presentation::voters;
 use quorumscope_lab::scenario::Run;
 use quorumscope_lab::trace::{Encoder, Header};
+use quorumscope_view::run_summary::Summary;
+use quorumscope_view::voters;
 
 use crate::failure::Failure;
 use crate::operator;

@@ -15,12 +15,13 @@ use quorumscope_figure::scenarios;
 use quorumscope_lab::check::linearizable::{self, Verdict};
 use quorumscope_lab::check::property;
 use quorumscope_lab::explore::{ProgressMonitor, ProgressResult};
-use quorumscope_lab::presentation::summary::{self, Summary, SummaryEvent};
-use quorumscope_lab::presentation::voters::{self, VoterEvent};
 use quorumscope_lab::scenario::{
     ExpectationResult, Fact, LINEARIZABILITY_BUDGET, MAX_DOCUMENT_BYTES, Run, Scenario, UNDECIDED,
 };
-use quorumscope_lab::view::Violation;
+use quorumscope_lab::state::Violation;
+use quorumscope_view::View;
+use quorumscope_view::run_summary::{self, Summary, SummaryEvent};
+use quorumscope_view::voters::{self, VoterEvent};
 use serde::Serialize;
 
 use crate::failure::Failure;
@@ -263,7 +264,7 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
     let report = Report {
         failed,
         left_out: variant::describe_omissions(&original, &scenario),
-        summary: summary::select(&events, text::MAX_LINES).into_iter().map(Into::into).collect(),
+        summary: run_summary::select(&events, text::MAX_LINES).into_iter().map(Into::into).collect(),
         accepted,
         rejected,
         voters: voters.into_iter().map(Into::into).collect(),
@@ -303,7 +304,7 @@ fn notable_events(
         events.push(SummaryEvent { at: response.at, text: response.text.trim_end_matches('.').into(), rank: *rank });
     }
     for change in voters {
-        let (prefix, rank) = if change.too_many { ("warning: ", 0) } else { ("", summary::MAJOR_RANK) };
+        let (prefix, rank) = if change.too_many { ("warning: ", 0) } else { ("", run_summary::MAJOR_RANK) };
         events.push(SummaryEvent { at: change.at, text: format!("{prefix}{}", change.text), rank });
     }
     for (rank, (at, error)) in run.take_skipped().into_iter().enumerate() {
@@ -371,7 +372,7 @@ fn make_report(run: &Run, violations: &[Violation], progress: &ProgressResult, b
         progress_violations: progress.violations.iter().map(to_report).collect(),
         expectations,
         accepted: Vec::new(),
-        stall_reason: simulation.view().explain_stall(),
+        stall_reason: View::of(simulation).explain_stall(),
         rejected: Vec::new(),
         voters: Vec::new(),
         coverage: report::counters_by_name(simulation.coverage()),

@@ -1,7 +1,7 @@
 //! The text that `run` prints: the failures, the main events, and what was checked.
 
-use quorumscope_lab::presentation::summary::{self, SummaryEvent};
 use quorumscope_lab::scenario::UNDECIDED;
+use quorumscope_view::run_summary::{self, SummaryEvent};
 
 use super::Report;
 use crate::report::{self, pluralize};
@@ -70,7 +70,7 @@ fn finding_lines(report: &Report) -> Vec<String> {
 fn timeline_lines(events: &[SummaryEvent], max_lines: usize) -> Vec<String> {
     let count = if events.len() > max_lines { max_lines.saturating_sub(1) } else { events.len() };
     let line = |event: &SummaryEvent| format!("{:>7} ms  {}", event.at.0 / 1_000, event.text);
-    let mut lines: Vec<String> = summary::select(events, count).into_iter().map(line).collect();
+    let mut lines: Vec<String> = run_summary::select(events, count).into_iter().map(line).collect();
     if count < events.len() {
         lines.push(format!("{:12}({} more not shown; --trace records everything)", "", events.len() - count));
     }

@@ -2,8 +2,8 @@
 
 use std::fs;
 
-use quorumscope_lab::presentation::view_model;
 use quorumscope_lab::scenario::{Run, share};
+use quorumscope_view::{View, view_model};
 use serde_json::Value;
 
 use super::{expect_error, lossy_text, quorumscope, test_dir};
@@ -122,6 +122,6 @@ fn documented_byzantine_example_violates_agreement() {
     let link = share::decode(link).expect("the input is readable");
     let mut run = Run::new(&link.scenario).expect("valid scenario");
     run.run_until(link.cursor);
-    let conflict = view_model::first_conflict(&run.simulation().view()).expect("the logs conflict");
+    let conflict = view_model::first_conflict(&View::of(run.simulation())).expect("the logs conflict");
     assert!(conflict.sides.len() > 1, "{}", conflict.text);
 }

@@ -10,7 +10,7 @@ use quorumscope_lab::keys::Scheme;
 use quorumscope_lab::scenario::Run;
 use quorumscope_lab::scenario::profile::Profile;
 use quorumscope_lab::sim::Coverage;
-use quorumscope_lab::view::View;
+use quorumscope_view::View;
 
 use crate::heavy::{SWEEPS, Sweep};
 
@@ -64,8 +64,8 @@ fn fold_and_compare(run: &mut Run, view: &mut View, seed: u64) {
     for record in run.take_records() {
         view.fold(&record);
     }
-    if !run.simulation().matches_view(view) {
-        let world = run.simulation().view();
+    if !view.matches(run.simulation()) {
+        let world = View::of(run.simulation());
         panic!("seed {seed} at {}: {}", world.at, describe_difference(view, &world));
     }
 }

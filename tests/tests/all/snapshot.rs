@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use quorumscope_core::types::LogIndex;
 use quorumscope_lab::scenario::{Run, Scenario, StepCommand};
-use quorumscope_lab::view::View;
+use quorumscope_view::View;
 
 fn load_snapshot_scenario() -> Scenario {
     let path = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../scenarios/snapshot.toml");

@@ -93,6 +93,7 @@ mod tests {
     use std::path::Path;
 
     use quorumscope_lab::scenario::{ProtocolName, Scenario};
+    use quorumscope_view::ProtocolExt as _;
 
     use super::*;
 

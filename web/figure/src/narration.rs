@@ -1,7 +1,7 @@
 //! Connects the narrator (`presentation::narration`) to a scenario and to the speed of its playback.
 
-use quorumscope_lab::presentation::narration::{Caption, Conditions};
 use quorumscope_lab::scenario::Scenario;
+use quorumscope_view::captions::{Caption, Conditions};
 
 use crate::glossary;
 use crate::scene::sides::is_weakened;

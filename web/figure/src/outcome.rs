@@ -5,9 +5,10 @@
 
 use quorumscope_core::record::Verdict;
 use quorumscope_core::types::{ClientId, Time};
-use quorumscope_lab::presentation::state::replay_node_state;
 use quorumscope_lab::scenario::{ProtocolName, ScenarioError, unknown};
-use quorumscope_lab::view::{OperationView, View};
+use quorumscope_lab::state::OperationView;
+use quorumscope_view::machine_state::replay_node_state;
+use quorumscope_view::{ProtocolExt as _, View};
 use strum::{EnumString, VariantNames};
 
 use crate::control::line_error;

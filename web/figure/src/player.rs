@@ -7,12 +7,12 @@
 use quorumscope_core::internal::small_sort;
 use quorumscope_core::record::Body;
 use quorumscope_core::types::Time;
-use quorumscope_lab::presentation::chart::{Chart, Charts};
-use quorumscope_lab::presentation::lanes::Lanes;
-use quorumscope_lab::presentation::timeline::MarkKind;
 use quorumscope_lab::scenario::share::{self, ShareLink};
 use quorumscope_lab::scenario::{RunError, Scenario};
-use quorumscope_lab::view::View;
+use quorumscope_view::View;
+use quorumscope_view::chart::{Chart, Charts};
+use quorumscope_view::lanes::Lanes;
+use quorumscope_view::timeline::MarkKind;
 
 use crate::Error;
 use crate::draw::traffic::LabelHistory;

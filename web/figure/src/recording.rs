@@ -2,12 +2,12 @@
 
 use quorumscope_core::record::{Body, Record, Role};
 use quorumscope_core::types::{LogIndex, NodeId, Term, Time};
-use quorumscope_lab::presentation::narrate::{self, Importance};
-use quorumscope_lab::presentation::narration::Narrator;
-use quorumscope_lab::presentation::timeline::{Mark, MarkKind, Timeline};
 use quorumscope_lab::scenario::{Run, RunError, Scenario, ScenarioError};
 use quorumscope_lab::sim::RecordingLevel;
-use quorumscope_lab::view::View;
+use quorumscope_view::View;
+use quorumscope_view::captions::Narrator;
+use quorumscope_view::event_list::{self, Importance};
+use quorumscope_view::timeline::{Mark, MarkKind, Timeline};
 
 /// The number of records after which a figure stops simulating.
 pub const MAX_RECORDS: u64 = 100_000;
@@ -195,11 +195,11 @@ impl Recording {
         self.notices.push((at, text));
     }
 
-    fn event_line(&self, position: u64) -> Option<(Time, narrate::EventLine)> {
+    fn event_line(&self, position: u64) -> Option<(Time, event_list::EventLine)> {
         let reader = self.timeline.reader();
         let record = reader.record(position)?;
         let lookup = |id| reader.record_by_id(id);
-        let line = narrate::event_line(record, self.scenario().protocol, lookup, self.timeline.names())?;
+        let line = event_list::event_line(record, self.scenario().protocol, lookup, self.timeline.names())?;
         Some((record.at, line))
     }
 
@@ -209,11 +209,7 @@ impl Recording {
         let kind = match (kind, &self.timeline.record(position)?.body) {
             (MarkKind::Leader, _) => {
                 let band = self.timeline.terms().iter().rfind(|band| band.from == at && Some(band.leader) == node)?;
-                let term = quorumscope_lab::presentation::view_model::term_label(
-                    self.scenario().protocol,
-                    band.epoch,
-                    band.term,
-                );
+                let term = quorumscope_view::view_model::term_label(self.scenario().protocol, band.epoch, band.term);
                 text = format!("{} leads in {term}", self.timeline.names().node(band.leader));
                 EventKind::Election(band.term)
             }

@@ -1,6 +1,6 @@
 //! Summarises a cluster's state for the page that embeds it. `wasm/package/element/api.d.ts` declares the format.
 
-use quorumscope_lab::view::View;
+use quorumscope_view::View;
 
 /// Returns the state of the cluster in `view` as JSON.
 #[must_use]
@@ -66,6 +66,6 @@ mod tests {
         let json = cluster_json(&view);
         let leader = r#""name":"a\u0022\u005cb","zone":"Zürich","liveness":"crashed","role":"leader","term":1,"#;
         assert!(json.contains(leader) && json.contains(r#""name":"etcd-2","zone":null,"#), "{json}");
-        assert_eq!(cluster_json(&run.simulation().view()), json);
+        assert_eq!(cluster_json(&View::of(run.simulation())), json);
     }
 }

@@ -1,9 +1,10 @@
 //! Checks that figures match the simulator's run and produce valid SVG for arbitrary input.
 
 use quorumscope_core::types::{NodeId, Time};
-use quorumscope_lab::presentation::timeline::Timeline;
 use quorumscope_lab::scenario::{ProtocolName, Run, Scenario, share};
-use quorumscope_lab::view::{Liveness, View};
+use quorumscope_lab::state::Liveness;
+use quorumscope_view::View;
+use quorumscope_view::timeline::Timeline;
 use roxmltree::{Document, Node};
 
 use crate::{Error, EventKind, Figure, FrameOptions, Overrides, Panel, Script, Theme, catalogue, names, scenarios};

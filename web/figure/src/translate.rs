@@ -10,6 +10,7 @@ use quorumscope_lab::scenario::{
     CommitTarget, Fact, MAX_NODES, MessageTarget, ProtocolName, Scenario, Selector, Step, StepCommand,
 };
 use quorumscope_lab::sim::NodeSetup;
+use quorumscope_view::ProtocolExt as _;
 
 /// The fewest voters that tolerate one Byzantine node.
 const BYZANTINE_VOTERS: usize = 4;

@@ -6,10 +6,10 @@ use quorumscope_core::machine::kv::{Condition, Operation, Update};
 use quorumscope_core::protocol::ReadConsistency;
 use quorumscope_core::record::{Command, Verdict};
 use quorumscope_core::types::{NodeId, Time, TimeDelta};
-use quorumscope_lab::presentation::summary::Summary;
-use quorumscope_lab::presentation::view_model::{self, Glyph};
 use quorumscope_lab::scenario::{ProtocolName, Run, Scenario};
-use quorumscope_lab::view::View;
+use quorumscope_view::View;
+use quorumscope_view::run_summary::Summary;
+use quorumscope_view::view_model::{self, Glyph};
 
 use crate::scene::stale_read;
 use crate::{Figure, FrameOptions, Overrides, Script};

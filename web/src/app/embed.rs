@@ -8,6 +8,7 @@ use std::sync::Arc;
 use quorumscope_figure::challenges::{self, Challenge, Status};
 use quorumscope_figure::{catalogue, cluster_json, read_time};
 use quorumscope_lab::scenario::{Scenario, unknown};
+use quorumscope_view::ProtocolExt as _;
 use yew::prelude::*;
 
 use super::App;

@@ -3,8 +3,8 @@
 use quorumscope_figure::draw::cluster::Details;
 use quorumscope_figure::draw::logs;
 use quorumscope_figure::lessons::PageDisplay;
-use quorumscope_lab::presentation::view_model::{self, Board};
-use quorumscope_lab::view::View;
+use quorumscope_view::View;
+use quorumscope_view::view_model::{self, Board};
 use yew::prelude::*;
 
 use super::App;

@@ -5,8 +5,8 @@
 //! between the page and its worker.
 
 use quorumscope_core::record::Record;
-use quorumscope_lab::presentation::timeline::EncodedRecords;
 use quorumscope_lab::trace::{self, Header};
+use quorumscope_view::timeline::EncodedRecords;
 use wasm_bindgen::prelude::*;
 
 /// Faster and smaller than the default allocator.

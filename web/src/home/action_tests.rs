@@ -5,10 +5,11 @@ use quorumscope_core::types::NodeId;
 use quorumscope_figure::draw::cluster::{ClusterPicture, Highlights};
 use quorumscope_figure::draw::traffic::TrafficFrame;
 use quorumscope_figure::shape::{Geometry, Selection, Shape, legibility_faults};
-use quorumscope_lab::presentation::narration::Topic;
-use quorumscope_lab::presentation::snapshots::short_hash;
-use quorumscope_lab::presentation::view_model::{self, LogSlot};
-use quorumscope_lab::view::{Liveness, View};
+use quorumscope_lab::state::Liveness;
+use quorumscope_view::View;
+use quorumscope_view::captions::Topic;
+use quorumscope_view::snapshots::short_hash;
+use quorumscope_view::view_model::{self, LogSlot};
 
 use super::tests::{FRAME_MS, HOTSTUFF, PBFT, PICTURE_SIZES, RAFT, open_home_page, play_until};
 use super::{picture_details, picture_space};

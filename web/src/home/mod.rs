@@ -9,7 +9,7 @@ mod tests;
 
 use quorumscope_figure::draw::cluster::Details;
 use quorumscope_lab::protocols::ProtocolName;
-use quorumscope_lab::view::View;
+use quorumscope_view::{ProtocolExt as _, View};
 use yew::prelude::*;
 
 use crate::js;

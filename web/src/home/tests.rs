@@ -8,10 +8,10 @@ use quorumscope_figure::draw::cluster::{ClusterPicture, Highlights};
 use quorumscope_figure::draw::still_image;
 use quorumscope_figure::shape::{Shape, legibility_faults};
 use quorumscope_figure::{FrameOptions, Theme, stylesheet};
-use quorumscope_lab::presentation::narration::Caption;
-use quorumscope_lab::presentation::view_model::{self, LogSlot};
 use quorumscope_lab::scenario::Scenario;
-use quorumscope_lab::view::View;
+use quorumscope_view::View;
+use quorumscope_view::captions::Caption;
+use quorumscope_view::view_model::{self, LogSlot};
 
 use super::{picture_details, picture_space};
 use crate::model::Action;

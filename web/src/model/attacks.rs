@@ -8,8 +8,7 @@ use quorumscope_core::machine::kv::Operation;
 use quorumscope_core::record::{Command, Endpoint};
 use quorumscope_core::types::NodeId;
 use quorumscope_lab::adversary::Attack;
-use quorumscope_lab::presentation::view_model;
-use quorumscope_lab::view::View;
+use quorumscope_view::{View, view_model};
 
 use super::Action;
 use super::menu::{MenuItem, MenuPage, action_item};

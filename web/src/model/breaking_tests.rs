@@ -3,8 +3,8 @@
 use std::collections::VecDeque;
 use std::path::Path;
 
-use quorumscope_lab::presentation::view_model;
 use quorumscope_lab::scenario::{ProtocolName, Run};
+use quorumscope_view::{View, view_model};
 
 use super::*;
 use crate::link;
@@ -147,7 +147,7 @@ fn main_rules_show_small_counterexamples() {
         // Count well past the last caption, because the user can play on.
         let mut full_run = Run::new(pin.scenario.parsed().expect("a scenario")).expect("it can run");
         full_run.run_until(quorumscope_core::types::Time(3_000_000));
-        let view = full_run.simulation().view();
+        let view = View::of(full_run.simulation());
         let requests: usize = view.clients.values().map(|client| client.operations.len()).sum();
         assert!(view.nodes.len() <= 5, "{name}: {} nodes, {requests} requests", view.nodes.len());
         assert!(requests <= 3, "{name}: {} nodes, {requests} requests", view.nodes.len());

@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use quorumscope_core::types::{NodeId, Time};
 use quorumscope_figure::challenges::{Attempt, Challenge, Move, Status, Turn, link};
-use quorumscope_lab::view::View;
+use quorumscope_view::View;
 
 use super::cursor::{Cursor, CursorLocation};
 use super::playing::{LONGEST_FRAME_MS, SeekTarget};

@@ -4,9 +4,9 @@
 
 use quorumscope_core::record::Body;
 use quorumscope_core::types::{NodeId, Time};
-use quorumscope_lab::presentation::view_model;
 use quorumscope_lab::protocols::Feature;
-use quorumscope_lab::view::{Liveness, NodeView, View};
+use quorumscope_lab::state::{Liveness, NodeView};
+use quorumscope_view::{View, view_model};
 
 use super::cursor::to_record_time;
 pub use super::event_list::EventList;

@@ -5,9 +5,9 @@
 
 use quorumscope_core::record::Body;
 use quorumscope_core::types::{RecordId, Time};
-use quorumscope_lab::presentation::search::Query;
-use quorumscope_lab::presentation::timeline::Timeline;
-use quorumscope_lab::presentation::view_model;
+use quorumscope_view::search::Query;
+use quorumscope_view::timeline::Timeline;
+use quorumscope_view::view_model;
 
 use super::insight::event_row;
 use crate::shared::Shared;

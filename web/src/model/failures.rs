@@ -12,9 +12,9 @@ use quorumscope_core::protocols::{hotstuff, paxos, pbft, raft};
 use quorumscope_core::quorum::ByzantineQuorum;
 use quorumscope_core::record::{Body, Detail, Endpoint, Record, Role};
 use quorumscope_core::types::{NodeId, Time};
-use quorumscope_lab::presentation::timeline::Timeline;
-use quorumscope_lab::presentation::view_model;
-use quorumscope_lab::view::{Failure, Liveness, MessageView, OperationView, View};
+use quorumscope_lab::state::{Liveness, MessageView, OperationView};
+use quorumscope_view::timeline::Timeline;
+use quorumscope_view::{Failure, View, view_model};
 
 use crate::scene::{ring, sides};
 use crate::words::failures as words;

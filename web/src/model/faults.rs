@@ -7,8 +7,9 @@ use quorumscope_core::record::{Command, Endpoint};
 use quorumscope_core::replica::transfer::PIN_INTERVALS;
 use quorumscope_core::types::{LogIndex, NodeId};
 use quorumscope_lab::adversary::Attack;
-use quorumscope_lab::presentation::timeline::{Mark, MarkKind};
-use quorumscope_lab::view::{Liveness, View};
+use quorumscope_lab::state::Liveness;
+use quorumscope_view::View;
+use quorumscope_view::timeline::{Mark, MarkKind};
 
 use crate::scene::ring;
 

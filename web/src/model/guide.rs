@@ -3,7 +3,7 @@
 //! Playback pauses at each stage. The captions describe the run as it ships, so any edit hides them.
 
 use quorumscope_core::types::Time;
-use quorumscope_lab::presentation::paper::PaperRuleKind;
+use quorumscope_view::paper::PaperRuleKind;
 
 use super::cursor::to_record_time;
 use super::selection::Views;

@@ -4,9 +4,10 @@
 
 use quorumscope_core::types::NodeId;
 use quorumscope_figure::glossary::literal;
-use quorumscope_lab::presentation::members::MemberStatus;
-use quorumscope_lab::presentation::view_model::RingStyle;
-use quorumscope_lab::view::{Liveness, View};
+use quorumscope_lab::state::Liveness;
+use quorumscope_view::View;
+use quorumscope_view::members::MemberStatus;
+use quorumscope_view::view_model::RingStyle;
 
 use crate::source::Capabilities;
 use crate::words::hints::{self as words, Device};
@@ -71,7 +72,7 @@ fn name(view: &View, node: NodeId) -> String {
 #[cfg(test)]
 mod tests {
     use quorumscope_core::record::Role;
-    use quorumscope_lab::view::NodeView;
+    use quorumscope_lab::state::NodeView;
 
     use super::*;
 

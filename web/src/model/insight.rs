@@ -9,14 +9,14 @@ use litemap::LiteMap;
 use quorumscope_core::entry::Entry;
 use quorumscope_core::record::{Body, Endpoint, Record};
 use quorumscope_core::types::{LogIndex, NodeId, RecordId, Term, Time};
-use quorumscope_lab::presentation::explanation::committed::{CommitSupport, commit_support, explain_commit};
-use quorumscope_lab::presentation::explanation::role::explain_role;
-use quorumscope_lab::presentation::explanation::{self, CausalLink, Explanation, LeaderRounds, leader};
-use quorumscope_lab::presentation::narrate::{self, Importance};
-use quorumscope_lab::presentation::state::replay_node_state;
-use quorumscope_lab::presentation::step::{StepInput, find};
-use quorumscope_lab::presentation::timeline::{Mark, MarkKind, Reader, Timeline};
-use quorumscope_lab::view::View;
+use quorumscope_view::View;
+use quorumscope_view::causes::committed::{CommitSupport, commit_support, explain_commit};
+use quorumscope_view::causes::role::explain_role;
+use quorumscope_view::causes::{self, CausalLink, Explanation, LeaderRounds, leader};
+use quorumscope_view::event_list::{self, Importance};
+use quorumscope_view::machine_state::replay_node_state;
+use quorumscope_view::step::{StepInput, find};
+use quorumscope_view::timeline::{Mark, MarkKind, Reader, Timeline};
 
 use super::selection::Selection;
 use crate::words::insight as words;
@@ -143,7 +143,7 @@ pub fn explain_selection(
     let lookup = |id: RecordId| timeline.record_by_id(id);
     if insight.chain.is_empty()
         && let Some(origin) = origin
-        && let Some(chain) = explanation::causal_chain(origin, view.protocol_name(), lookup, &view.names)
+        && let Some(chain) = causes::causal_chain(origin, view.protocol_name(), lookup, &view.names)
     {
         insight.chain = chain.links.into_iter().skip(1).take(MAX_CAUSES).collect();
     }
@@ -215,7 +215,7 @@ fn explain_node(
     // The start of the epoch may be older than the search window, so find it through its mark.
     if let Some(record) = epochs.next_back() {
         origin.get_or_insert(record.id);
-        let answer = explanation::explain(record, view.protocol_name(), lookup, &view.names);
+        let answer = causes::explain(record, view.protocol_name(), lookup, &view.names);
         insight.explanations.push(Explained { question: words::voters_question(view), answer, at: Some(record.at) });
     }
 
@@ -250,7 +250,7 @@ fn explain_record(insight: &mut Insight, timeline: &Reader<'_>, view: &View, pos
     let Some(record) = lookup(id) else { return };
     insight.explanations.push(Explained {
         question: words::EVENT_QUESTION.into(),
-        answer: explanation::explain(record, view.protocol_name(), lookup, &view.names),
+        answer: causes::explain(record, view.protocol_name(), lookup, &view.names),
         at: Some(record.at),
     });
 
@@ -378,7 +378,7 @@ pub(super) fn latest_event_time(timeline: &Timeline, position: u64) -> Time {
 pub(super) fn event_row(timeline: &Timeline, record: &Record) -> Option<EventRow> {
     let reader = timeline.reader();
     let lookup = |id: RecordId| reader.record_by_id(id);
-    let line = narrate::event_line(record, timeline.protocol(), lookup, timeline.names())?;
+    let line = event_list::event_line(record, timeline.protocol(), lookup, timeline.names())?;
     Some(EventRow { id: record.id, at: record.at, text: line.text, headline: line.importance == Importance::Headline })
 }
 

@@ -3,6 +3,7 @@
 //! `editor`, `breaking`, `captions`, `extensions`, `guide` and `live` add their methods to [`Laboratory`].
 
 use quorumscope_core::types::Time;
+use quorumscope_view::ProtocolExt as _;
 
 use super::breaking::SearchState;
 use super::cursor::CursorLocation;

@@ -1,7 +1,7 @@
 //! Checks that the stage follows a lesson, and that playback has a pace that people can follow.
 
 use quorumscope_core::types::NodeId;
-use quorumscope_lab::presentation::timeline::MarkKind;
+use quorumscope_view::timeline::MarkKind;
 
 use super::lesson::LessonAction;
 use super::lesson::Phase;

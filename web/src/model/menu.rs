@@ -7,9 +7,10 @@ use quorumscope_core::internal::small_sort;
 use quorumscope_core::record::{Command, Direction, Endpoint};
 use quorumscope_core::types::{NodeId, RecordId, TimeDelta};
 use quorumscope_figure::challenges::Move;
-use quorumscope_lab::presentation::members::MemberStatus;
 use quorumscope_lab::sim::HUNG_LATENCY;
-use quorumscope_lab::view::{Liveness, MessageView, NodeView, View};
+use quorumscope_lab::state::{Liveness, MessageView, NodeView};
+use quorumscope_view::View;
+use quorumscope_view::members::MemberStatus;
 
 use super::challenge::{ChallengeAction, Game};
 use super::selection::{Selection, Tool};

@@ -4,9 +4,9 @@ use std::collections::VecDeque;
 
 use quorumscope_core::record::Command;
 use quorumscope_core::types::NodeId;
-use quorumscope_lab::presentation::lanes::Flight;
-use quorumscope_lab::presentation::timeline::MarkKind;
 use quorumscope_lab::scenario::Scenario;
+use quorumscope_view::lanes::Flight;
+use quorumscope_view::timeline::MarkKind;
 
 use super::selection::{Selection, Views};
 use super::tests::{Page, open_built_in_at};

@@ -6,8 +6,8 @@
 use quorumscope_core::types::{NodeId, Time};
 use quorumscope_figure::glossary;
 use quorumscope_figure::narration::conditions;
-use quorumscope_lab::presentation::narration::{Caption, Episode, RuleLink, Topic};
-use quorumscope_lab::presentation::step::find;
+use quorumscope_view::captions::{Caption, Episode, RuleLink, Topic};
+use quorumscope_view::step::find;
 
 use super::cursor::to_record_time;
 use super::selection::{Selection, Sheet};

@@ -5,8 +5,8 @@ use quorumscope_figure::draw::cluster::{ClusterPicture, Details, Highlights};
 use quorumscope_figure::draw::logs;
 use quorumscope_figure::shape::{Geometry, Shape, legibility_faults};
 use quorumscope_figure::{Figure, Overrides, Panel, Script, challenges, glossary, lessons};
-use quorumscope_lab::presentation::narration::Conditions;
-use quorumscope_lab::view::View;
+use quorumscope_view::View;
+use quorumscope_view::captions::Conditions;
 
 use super::challenge::ChallengeAction;
 use super::tests::Page;

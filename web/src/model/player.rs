@@ -6,9 +6,9 @@
 //! All players share the source. The one that is shown has the engines, and passes them on in a [`Handover`].
 
 use quorumscope_core::types::Time;
-use quorumscope_lab::presentation::narration::Caption;
-use quorumscope_lab::presentation::view_model;
 use quorumscope_lab::protocols::ProtocolName;
+use quorumscope_view::captions::Caption;
+use quorumscope_view::view_model;
 
 use super::breaking::SearchAction;
 use super::debugger::Debugger;

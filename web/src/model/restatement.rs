@@ -2,7 +2,8 @@
 
 use quorumscope_core::record::{Body, DiskSpeed, NodeState, NodeStatus, Record, StreamStart};
 use quorumscope_core::types::{MonoTime, NodeId, RecordId, Time};
-use quorumscope_lab::view::{Liveness, NodeView, View};
+use quorumscope_lab::state::{Liveness, NodeView};
+use quorumscope_view::View;
 
 use crate::scene::motion::{Micros, clock_at};
 

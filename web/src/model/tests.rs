@@ -9,7 +9,7 @@ use quorumscope_core::membership::MembershipChange;
 use quorumscope_core::record::{Body, Command, Record, Role};
 use quorumscope_core::types::{MonoTime, NodeId, RecordId, Time};
 use quorumscope_lab::scenario::Scenario;
-use quorumscope_lab::view::Liveness;
+use quorumscope_lab::state::Liveness;
 
 use super::playing::OPENING_LEAD_MS;
 use super::selection::{Selection, Tool};
@@ -409,8 +409,8 @@ fn pbft_has_own_capabilities_and_checks() {
 /// The jump lands after the event, so the node's state matches the event's description.
 #[test]
 fn hybrid_board_matches_event_at_marks() {
-    use quorumscope_lab::presentation::timeline::MarkKind;
-    use quorumscope_lab::presentation::view_model::{Board, board};
+    use quorumscope_view::timeline::MarkKind;
+    use quorumscope_view::view_model::{Board, board};
     let mut page = open_built_in_at("hybrid-members", Micros(20_000_000.0));
     page.seek(Micros(20_000_000.0));
     let marks = page.model.run().cursor.marks.marks.clone();

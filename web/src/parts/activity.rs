@@ -2,8 +2,8 @@
 
 use quorumscope_core::record::Endpoint;
 use quorumscope_core::types::{ClientId, TimeDelta};
-use quorumscope_lab::presentation::view_model;
-use quorumscope_lab::view::{OperationView, Rejection, View};
+use quorumscope_lab::state::OperationView;
+use quorumscope_view::{Rejection, View, view_model};
 use yew::prelude::*;
 
 use super::forms::{latest_operations, outcome_style};

@@ -1,8 +1,8 @@
 //! Shows the votes or blocks that the replicas hold. `quorumscope_figure::draw::board` draws them.
 
 use quorumscope_figure::draw;
-use quorumscope_lab::presentation::step::Compared;
-use quorumscope_lab::view::View;
+use quorumscope_view::View;
+use quorumscope_view::step::Compared;
 use yew::prelude::*;
 
 use super::canvas::{canvas, memoized_canvas};

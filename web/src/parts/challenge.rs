@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use quorumscope_core::types::NodeId;
 use quorumscope_figure::challenges::{self, Challenge, Move, MoveKind, Status, Turn, link};
+use quorumscope_view::ProtocolExt as _;
 use yew::prelude::*;
 
 use super::click_handler;

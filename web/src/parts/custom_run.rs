@@ -5,6 +5,7 @@
 use quorumscope_core::machine::any::MachineKind;
 use quorumscope_core::protocols::raft::Profile;
 use quorumscope_lab::protocols::{Feature, ProtocolName, Settings};
+use quorumscope_view::ProtocolExt as _;
 use yew::prelude::*;
 
 use crate::js::field;

@@ -1,7 +1,8 @@
 //! The table of all nodes' state.
 
 use quorumscope_core::types::NodeId;
-use quorumscope_lab::view::{Liveness, NodeView, View};
+use quorumscope_lab::state::{Liveness, NodeView};
+use quorumscope_view::View;
 use yew::prelude::*;
 
 use super::glossary::with_tooltips;

@@ -10,9 +10,10 @@ use quorumscope_core::protocol::ReadConsistency;
 use quorumscope_core::record::{Command, EarlyAckOutcome, Endpoint, Names, OperationResult, Verdict};
 use quorumscope_core::types::{ClientId, NodeId, TimeDelta};
 use quorumscope_lab::check::property::EDGE_STATE;
-use quorumscope_lab::presentation::view_model::{self, Glyph};
 use quorumscope_lab::scenario::ProtocolName;
-use quorumscope_lab::view::{OperationView, View, Violation};
+use quorumscope_lab::state::{OperationView, Violation};
+use quorumscope_view::view_model::{self, Glyph};
+use quorumscope_view::{ProtocolExt as _, View};
 use yew::prelude::*;
 
 use crate::js::field;

@@ -9,11 +9,11 @@ use quorumscope_core::machine::range_of;
 use quorumscope_core::record::Progress;
 use quorumscope_core::types::{LogIndex, NodeId, RecordId, Time};
 use quorumscope_lab::adversary::Attack;
-use quorumscope_lab::presentation::explanation::premises::qualify;
-use quorumscope_lab::presentation::members::ChangeMechanism;
-use quorumscope_lab::presentation::view_model;
 use quorumscope_lab::protocols::Feature;
-use quorumscope_lab::view::{Liveness, NodeView, View};
+use quorumscope_lab::state::{Liveness, NodeView};
+use quorumscope_view::causes::premises::qualify;
+use quorumscope_view::members::ChangeMechanism;
+use quorumscope_view::{View, view_model};
 use yew::prelude::*;
 
 use super::debugger;

@@ -3,10 +3,10 @@
 //! Only the cursor layer is rebuilt on every frame. The arrow keys move between messages.
 
 use quorumscope_figure::draw::{lanes as time_diagram, names, round, wording};
-use quorumscope_lab::presentation::chart::Chart;
-use quorumscope_lab::presentation::lanes::{Flight, Lanes};
-use quorumscope_lab::presentation::step::Compared;
-use quorumscope_lab::view::View;
+use quorumscope_view::View;
+use quorumscope_view::chart::Chart;
+use quorumscope_view::lanes::{Flight, Lanes};
+use quorumscope_view::step::Compared;
 use yew::prelude::*;
 
 use super::canvas::{canvas, memoized_canvas, selection_callback};

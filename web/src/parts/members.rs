@@ -8,10 +8,10 @@ use quorumscope_core::internal::small_sort;
 use quorumscope_core::membership::MembershipChange;
 use quorumscope_core::record::Command;
 use quorumscope_core::types::NodeId;
-use quorumscope_lab::presentation::members::{ChangeMechanism, MemberStatus};
-use quorumscope_lab::presentation::view_model;
 use quorumscope_lab::protocols::{Feature, ProtocolName};
-use quorumscope_lab::view::{Liveness, View};
+use quorumscope_lab::state::Liveness;
+use quorumscope_view::members::{ChangeMechanism, MemberStatus};
+use quorumscope_view::{View, view_model};
 use strum::IntoStaticStr;
 use yew::prelude::*;
 
@@ -257,7 +257,7 @@ mod tests {
     fn removing_all_voters_is_detected() {
         let mut view = View { protocol: "pbft".into(), voters: (1..=4).map(NodeId).collect(), ..View::default() };
         for id in 1..=5 {
-            view.nodes.insert(NodeId(id), quorumscope_lab::view::NodeView::default());
+            view.nodes.insert(NodeId(id), quorumscope_lab::state::NodeView::default());
         }
         let mut edits = LiteMap::new();
         assert!(!leaves_no_voter(&view, &edits), "nothing is asked for");

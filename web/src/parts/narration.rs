@@ -1,7 +1,7 @@
 //! The narrator's parts: the strip of phases, the caption and the list of episodes.
 
 use quorumscope_figure::glossary;
-use quorumscope_lab::presentation::narration::{Caption, Episode, Topic};
+use quorumscope_view::captions::{Caption, Episode, Topic};
 use yew::prelude::*;
 
 use super::bar::close_menus_and_dispatch;

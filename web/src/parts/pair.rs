@@ -5,6 +5,7 @@ use quorumscope_core::internal::small_sort;
 use quorumscope_core::rules::{Rule, RuleKind};
 use quorumscope_core::types::Time;
 use quorumscope_lab::scenario::ProtocolName;
+use quorumscope_view::ProtocolExt as _;
 use yew::prelude::*;
 
 use super::click_handler;

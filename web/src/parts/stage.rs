@@ -13,9 +13,8 @@ use quorumscope_figure::draw::node;
 use quorumscope_figure::draw::traffic::TrafficFrame;
 use quorumscope_figure::shape::colour::{BAD, FOREGROUND, MUTED};
 use quorumscope_figure::shape::{Bounds, Shape, bounding_box, stroke};
-use quorumscope_lab::presentation::step::Compared;
-use quorumscope_lab::presentation::view_model;
-use quorumscope_lab::view::View;
+use quorumscope_view::step::Compared;
+use quorumscope_view::{View, view_model};
 use yew::prelude::*;
 
 use super::canvas::{canvas, legend_icon, memoized_canvas, partition_canvas, px, selection_callback};

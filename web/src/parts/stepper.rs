@@ -2,9 +2,10 @@
 
 use quorumscope_core::protocol::RuleOutcome;
 use quorumscope_core::types::Time;
-use quorumscope_lab::presentation::paper::Paper;
-use quorumscope_lab::presentation::step::{RuleRow, Step, Variable};
 use quorumscope_lab::protocols::ProtocolName;
+use quorumscope_view::ProtocolExt as _;
+use quorumscope_view::paper::Paper;
+use quorumscope_view::step::{RuleRow, Step, Variable};
 use yew::prelude::*;
 use yew::virtual_dom::VTag;
 

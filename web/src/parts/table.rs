@@ -2,8 +2,8 @@
 
 use quorumscope_core::types::LogIndex;
 use quorumscope_figure::draw::logs;
-use quorumscope_lab::presentation::step::Compared;
-use quorumscope_lab::view::View;
+use quorumscope_view::View;
+use quorumscope_view::step::Compared;
 use web_sys::HtmlElement;
 use yew::prelude::*;
 

@@ -7,9 +7,9 @@ use core::cmp::Ordering;
 
 use quorumscope_core::record::Names;
 use quorumscope_core::types::Time;
-use quorumscope_lab::presentation::timeline::{Mark, MarkKind, TermBand};
-use quorumscope_lab::presentation::view_model;
 use quorumscope_lab::scenario::ProtocolName;
+use quorumscope_view::timeline::{Mark, MarkKind, TermBand};
+use quorumscope_view::view_model;
 use yew::prelude::*;
 
 use super::canvas::px;

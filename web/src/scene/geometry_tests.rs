@@ -14,11 +14,12 @@ use quorumscope_figure::lessons::{self, PageDisplay, Panels};
 use quorumscope_figure::scene::route::route;
 use quorumscope_figure::shape::{Bounds, Geometry, Selection, Shape, legibility_faults};
 use quorumscope_figure::{Figure, Overrides, Script, pages, scenarios};
-use quorumscope_lab::presentation::chart::{Chart, Charts};
-use quorumscope_lab::presentation::lanes::Lanes;
-use quorumscope_lab::presentation::timeline::Timeline;
 use quorumscope_lab::scenario::Run;
-use quorumscope_lab::view::{ClientView, Liveness, NodeView, View};
+use quorumscope_lab::state::{ClientView, Liveness, NodeView};
+use quorumscope_view::View;
+use quorumscope_view::chart::{Chart, Charts};
+use quorumscope_view::lanes::Lanes;
+use quorumscope_view::timeline::Timeline;
 
 use super::geometry::Point;
 use super::lanes::{LanesLayout, window};

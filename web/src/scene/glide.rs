@@ -4,7 +4,7 @@
 //! so the transition looks the same during playback, after a step, after a user command and on a live cluster.
 
 use quorumscope_figure::draw::cluster::{ClusterPicture, Details};
-use quorumscope_lab::view::View;
+use quorumscope_view::View;
 
 use super::layout::{Layout, Participants, Space, TRANSITION_MS};
 use super::motion::Pace;
@@ -119,7 +119,7 @@ fn is_regrouped(before: &Participants, after: &Participants) -> bool {
 mod tests {
     use quorumscope_core::record::Endpoint;
     use quorumscope_core::types::NodeId;
-    use quorumscope_lab::view::NodeView;
+    use quorumscope_lab::state::NodeView;
 
     use super::*;
     use crate::scene::layout::Size;

@@ -12,10 +12,10 @@ use quorumscope_figure::draw::cluster::{ClusterPicture, Details, Highlights};
 use quorumscope_figure::draw::traffic::TrafficFrame;
 use quorumscope_figure::shape::{Geometry, Selection, Shape, bounding_box, overlap};
 use quorumscope_figure::{Overrides, Script};
-use quorumscope_lab::presentation::timeline::{MarkKind, Timeline};
-use quorumscope_lab::presentation::view_model::{self, MessageKind};
 use quorumscope_lab::scenario::{Run, Scenario, lecture_run, varied_lecture_run};
-use quorumscope_lab::view::View;
+use quorumscope_view::View;
+use quorumscope_view::timeline::{MarkKind, Timeline};
+use quorumscope_view::view_model::{self, MessageKind};
 
 use super::bundle;
 use super::glide::{LayoutInputs, Transition};

@@ -7,9 +7,9 @@ use quorumscope_figure::Panel;
 use quorumscope_figure::draw::cluster::Details;
 use quorumscope_figure::draw::{board, logs};
 use quorumscope_figure::lessons::{PageDisplay, Panels};
-use quorumscope_lab::presentation::view_model::{self, Board};
 use quorumscope_lab::protocols::ProtocolName;
-use quorumscope_lab::view::View;
+use quorumscope_view::View;
+use quorumscope_view::view_model::{self, Board};
 
 use super::layout::{Size, Space};
 

@@ -140,7 +140,7 @@ mod tests {
         use quorumscope_core::storage::Write;
         use quorumscope_core::types::{Incarnation, LogIndex, Term};
         use quorumscope_lab::scenario::{Run, Scenario};
-        use quorumscope_lab::view::View;
+        use quorumscope_view::View;
 
         let mut run = Run::new(&Scenario::from_toml("protocol = 'raft'\nnodes = 1\nuntil = '1s'").unwrap()).unwrap();
         run.run_to_end();

@@ -8,8 +8,8 @@ use core::cell::Cell;
 use std::rc::Rc;
 
 use quorumscope_core::record::Record;
-use quorumscope_lab::presentation::timeline::EncodedRecords;
-use quorumscope_lab::view::View;
+use quorumscope_view::View;
+use quorumscope_view::timeline::EncodedRecords;
 use wasm_bindgen::prelude::*;
 use web_sys::{Blob, File};
 

@@ -6,10 +6,10 @@
 
 use quorumscope_core::record::{Command, Record};
 use quorumscope_core::types::{NodeId, Time};
-use quorumscope_lab::presentation::timeline::EncodedRecords;
 use quorumscope_lab::protocols::Feature;
 use quorumscope_lab::scenario::StepSummary;
-use quorumscope_lab::view::View;
+use quorumscope_view::View;
+use quorumscope_view::timeline::EncodedRecords;
 use serde::{Deserialize, Serialize};
 
 mod backlog;

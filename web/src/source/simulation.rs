@@ -9,8 +9,8 @@ use std::rc::Rc;
 
 use quorumscope_core::record::Command;
 use quorumscope_core::types::{Time, TimeDelta};
-use quorumscope_lab::presentation::timeline::EncodedRecords;
 use quorumscope_lab::scenario::{Run, Scenario, ScenarioError};
+use quorumscope_view::timeline::EncodedRecords;
 use yew::Callback;
 
 use super::{Capabilities, Expectation, Request, Response, Source};

@@ -11,7 +11,7 @@ use quorumscope_lab::check::property;
 use quorumscope_lab::explore::{Shrinker, UNPLAYABLE, explore, targeted_search, violation_of};
 use quorumscope_lab::scenario::profile::{FaultPlan, generate_targeted};
 use quorumscope_lab::scenario::{Expect, Fact, ProtocolName, Scenario, When};
-use quorumscope_lab::view::Violation;
+use quorumscope_lab::state::Violation;
 use serde::{Deserialize, Serialize};
 
 use super::captions::{self, Caption};

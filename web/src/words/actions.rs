@@ -6,8 +6,8 @@ pub mod act {
     use quorumscope_core::record::Names;
     use quorumscope_core::types::NodeId;
     use quorumscope_figure::shape::Selection;
-    use quorumscope_lab::presentation::view_model;
-    use quorumscope_lab::view::MessageView;
+    use quorumscope_lab::state::MessageView;
+    use quorumscope_view::view_model;
 
     /// Opens the rare actions of a node.
     pub const MORE: &str = "More…";

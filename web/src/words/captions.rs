@@ -4,8 +4,8 @@ use quorumscope_core::entry::{Entry, EntryKind};
 use quorumscope_core::protocols::paxos::Vote;
 use quorumscope_core::record::{ClientOperation, Names, OperationResult};
 use quorumscope_core::types::{ClientId, LogIndex, NodeId, Sequence, Term, Time};
-use quorumscope_lab::presentation::view_model::{self, EntryClass, ballot_label};
 use quorumscope_lab::scenario::ProtocolName;
+use quorumscope_view::view_model::{self, EntryClass, ballot_label};
 
 use super::marks;
 use crate::source::captions::CaptionKind;

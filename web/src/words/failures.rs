@@ -10,8 +10,8 @@ use quorumscope_core::protocols::pbft::{NewViewRejection, PrePrepareRejection};
 use quorumscope_core::record::Names;
 use quorumscope_core::types::{LogIndex, NodeId, Term};
 use quorumscope_figure::draw::failure::title;
-use quorumscope_lab::presentation::view_model::{self, EntryClass};
-use quorumscope_lab::view::Failure;
+use quorumscope_view::Failure;
+use quorumscope_view::view_model::{self, EntryClass};
 
 /// Predicate of voters that rejected a candidate.
 pub const VOTED_NO: &str = "voted no";

@@ -1,9 +1,9 @@
 //! The text of the first screen.
 
 use quorumscope_core::record::Role;
-use quorumscope_lab::presentation::view_model;
 use quorumscope_lab::protocols::ProtocolName;
-use quorumscope_lab::view::{Liveness, View};
+use quorumscope_lab::state::Liveness;
+use quorumscope_view::{View, view_model};
 
 /// Hint for a device with a mouse.
 pub const CLICK_HINT: &str = "Click any server to crash or restart it.";

@@ -88,7 +88,7 @@ pub mod inspect {
 pub mod inspector {
     use quorumscope_core::record::{Endpoint, Names, Progress, Timer};
     use quorumscope_core::types::{ClientId, LogIndex, NodeId, Time, TimeDelta};
-    use quorumscope_lab::presentation::explanation::LeaderRounds;
+    use quorumscope_view::causes::LeaderRounds;
 
     /// Title for a selected message.
     pub const MESSAGE: &str = "Message";
@@ -298,9 +298,9 @@ pub mod inspector {
 pub mod insight {
     use quorumscope_core::record::{Names, Role};
     use quorumscope_core::types::{LogIndex, NodeId};
-    use quorumscope_lab::presentation::members::MemberStatus;
-    use quorumscope_lab::presentation::view_model::{self, RingStyle};
-    use quorumscope_lab::view::View;
+    use quorumscope_view::View;
+    use quorumscope_view::members::MemberStatus;
+    use quorumscope_view::view_model::{self, RingStyle};
 
     /// The question about a selected event.
     pub const EVENT_QUESTION: &str = "What happened?";

@@ -3,6 +3,7 @@
 /// The About panel.
 pub mod lesson {
     use quorumscope_lab::scenario::ProtocolName;
+    use quorumscope_view::ProtocolExt as _;
 
     /// Heading above the scenario's title.
     pub const SCENARIO: &str = "Scenario";

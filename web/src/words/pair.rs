@@ -4,6 +4,7 @@ use quorumscope_core::record::{ClientOperation, Names, Verdict};
 use quorumscope_core::rules::{Rule, RuleKind};
 use quorumscope_core::types::{ClientId, Time, TimeDelta};
 use quorumscope_lab::scenario::{ProtocolName, Step};
+use quorumscope_view::ProtocolExt as _;
 
 use super::join_names;
 use super::marks::format_micros;

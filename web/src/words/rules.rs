@@ -3,6 +3,7 @@
 use quorumscope_core::rules::{Rule, RuleKind};
 use quorumscope_lab::check::property;
 use quorumscope_lab::scenario::ProtocolName;
+use quorumscope_view::ProtocolExt as _;
 
 use super::join_names;
 use crate::model::breaking::{Phase, PinOrigin, PinnedViolation, Search};

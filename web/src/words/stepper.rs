@@ -3,8 +3,8 @@
 use quorumscope_core::protocol::RuleOutcome;
 use quorumscope_core::record::Names;
 use quorumscope_core::types::{NodeId, Time};
-use quorumscope_lab::presentation::paper::{PaperRule, PaperRuleKind};
-use quorumscope_lab::presentation::step::{RuleRow, SentMessage, Step};
+use quorumscope_view::paper::{PaperRule, PaperRuleKind};
+use quorumscope_view::step::{RuleRow, SentMessage, Step};
 
 use super::inspector::format_time;
 use crate::model::stepper::{Moment, Tab};

@@ -32,9 +32,9 @@ pub mod time {
 pub mod marks {
     use quorumscope_core::record::Names;
     use quorumscope_core::types::Term;
-    use quorumscope_lab::presentation::timeline::TermBand;
-    use quorumscope_lab::presentation::view_model;
     use quorumscope_lab::scenario::ProtocolName;
+    use quorumscope_view::timeline::TermBand;
+    use quorumscope_view::view_model;
 
     /// Formats a time in milliseconds, or in seconds from 10 s on.
     #[must_use]

@@ -5,7 +5,7 @@ use quorumscope_core::record::{Body, Command};
 use quorumscope_core::types::{NodeId, TimeDelta};
 use quorumscope_core::wire::ErrorCode;
 use quorumscope_lab::sim::HUNG_LATENCY;
-use quorumscope_lab::view::Liveness;
+use quorumscope_lab::state::Liveness;
 use quorumscope_server::config::NodeConfig;
 use quorumscope_server::keys::{self, ClusterPlan};
 use quorumscope_server::{Daemon, Host, HostSettings};
@@ -79,7 +79,7 @@ async fn watched_daemons_are_read_only() {
     .await;
     watcher.wait_for_leader().await;
     let has_write =
-        |node: &quorumscope_lab::view::NodeView| node.status.applied >= write.index && node.durable >= write.index;
+        |node: &quorumscope_lab::state::NodeView| node.status.applied >= write.index && node.durable >= write.index;
     watcher.wait_until("all hold the write", |view| view.nodes.values().all(has_write)).await;
     watcher.wait_for_record("an arrival", |record| matches!(record.body, Body::Delivered { .. })).await;
 

@@ -13,7 +13,7 @@ use quorumscope_core::machine::kv::Operation;
 use quorumscope_core::record::{Body, Command, DropReason};
 use quorumscope_core::types::{LogIndex, NodeId};
 use quorumscope_core::wire::ErrorCode;
-use quorumscope_lab::view::Liveness;
+use quorumscope_lab::state::Liveness;
 
 use harness::{TestRelay, Watcher};
 

@@ -7,7 +7,7 @@ use quorumscope_core::protocol::ReadConsistency;
 use quorumscope_core::record::{Command, Role, Verdict};
 use quorumscope_core::types::{LogIndex, NodeId};
 use quorumscope_core::wire::{Capability, ErrorCode, Problem};
-use quorumscope_lab::view::View;
+use quorumscope_view::View;
 
 use super::harness::{TestRelay, Watcher};
 

@@ -3,9 +3,9 @@
 use quorumscope_core::record::{Body, Command, DropReason};
 use quorumscope_core::types::NodeId;
 use quorumscope_core::wire::ErrorCode;
-use quorumscope_lab::view::View;
 use quorumscope_server::config::ProtocolKind;
 use quorumscope_server::{Host, HostSettings};
+use quorumscope_view::View;
 
 use super::harness::{TestRelay, Watcher};
 

@@ -6,7 +6,7 @@
 
 use quorumscope_core::types::{NodeId, Time, TimeDelta};
 use quorumscope_lab::scenario::{Run, Scenario, Step, StepCommand};
-use quorumscope_lab::view::View;
+use quorumscope_view::View;
 
 use super::{Challenge, Condition, Control, Move};
 
@@ -244,7 +244,7 @@ impl<'a> Playthrough<'a> {
     /// Lets `duration` pass, and judges the run. `score` is the number of moves that count.
     pub fn finish_turn(&mut self, duration: TimeDelta, score: usize) -> Result<(), String> {
         self.advance(duration)?;
-        self.view = self.run.simulation().view();
+        self.view = View::of(self.run.simulation());
         let (status, detail) = self.judge(score);
         self.turn.status = status;
         self.turn.detail = detail;

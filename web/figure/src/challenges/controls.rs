@@ -5,9 +5,9 @@
 
 use quorumscope_core::record::Endpoint;
 use quorumscope_core::types::{NodeId, RecordId};
-use quorumscope_lab::presentation::view_model;
 use quorumscope_lab::scenario::{Groups, Links, MessageTarget, Scenario, Selector, StepCommand};
-use quorumscope_lab::view::{Liveness, MessageView, View};
+use quorumscope_lab::state::{Liveness, MessageView};
+use quorumscope_view::{View, view_model};
 
 use super::{Challenge, Control, Move};
 use crate::scene::ring::is_cut;

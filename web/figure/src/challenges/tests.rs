@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::lessons;
+use quorumscope_view::View;
 
 const CHALLENGE_FILE: &str = r#"name = "Two"
 task = "Elect n2."
@@ -89,7 +90,7 @@ fn figure_8_starts_with_the_entry_on_a_majority() {
     let challenge = built_in("figure-8");
     let mut run = quorumscope_lab::scenario::Run::new(&challenge.scenario).expect("the scenario is valid");
     run.run_until(challenge.start);
-    let view = run.simulation().view();
+    let view = View::of(run.simulation());
     let index = quorumscope_core::types::LogIndex(2);
     let terms: Vec<_> = view.nodes.values().map(|node| node.term_at(index).map(|term| term.0)).collect();
     assert_eq!(terms, [Some(1), Some(1), Some(1), None, Some(2)]);
@@ -249,16 +250,16 @@ fn scenario_reproduces_the_attempt() {
         let scenario = Scenario::from_toml(&text).expect(&text);
         let mut run = quorumscope_lab::scenario::Run::new(&scenario).expect(&text);
         run.run_until(play.turn.end);
-        assert!(run.simulation().view() == play.view, "{text}");
+        assert!(View::of(run.simulation()) == play.view, "{text}");
     }
 }
 
 /// Whether the picture has a banner at the end of a solved attempt, and the view at that time.
-fn final_banner_and_view(challenge: &Challenge, attempt: &Attempt) -> (bool, quorumscope_lab::view::View) {
+fn final_banner_and_view(challenge: &Challenge, attempt: &Attempt) -> (bool, View) {
     assert_eq!(attempt.last_turn().status, Status::Solved, "{}", challenge.file.name);
     let mut run = quorumscope_lab::scenario::Run::new(&attempt.scenario).expect("the scenario is valid");
     run.run_until(attempt.last_turn().end);
-    let view = run.simulation().view();
+    let view = View::of(run.simulation());
     (challenge.show.details.participants(&view).banner.is_some(), view)
 }
 

@@ -2,9 +2,9 @@
 //!
 //! The lab crate chooses the kind of board and its contents; this module is protocol-independent.
 
-use quorumscope_lab::presentation::step::Compared;
-use quorumscope_lab::presentation::view_model::{self, Board, Cell, Table, VoteProgress};
-use quorumscope_lab::view::View;
+use quorumscope_view::View;
+use quorumscope_view::step::Compared;
+use quorumscope_view::view_model::{self, Board, Cell, Table, VoteProgress};
 
 use super::tally_board::TallyBoard;
 use super::text_fit::{MARGIN, SMALL, label, lines, scaled, small, wrap};

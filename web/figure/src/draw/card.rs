@@ -3,8 +3,8 @@
 //! The label of a message that carries values shows those values under its name. Any other label is a pill with the name
 //! and the request, filled for a request and hollow for a response. Several messages look like a stack, and have a count.
 
-use quorumscope_lab::presentation::view_model::{Glyph, MessageDisplay, MessageKind, MessageLabel, ShownValue};
-use quorumscope_lab::view::View;
+use quorumscope_view::View;
+use quorumscope_view::view_model::{Glyph, MessageDisplay, MessageKind, MessageLabel, ShownValue};
 
 use super::cell::{CELL_HEIGHT, CellStyle, EntryStage};
 use super::cluster::Details;

@@ -5,9 +5,10 @@
 
 use quorumscope_core::record::Endpoint;
 use quorumscope_core::types::LogIndex;
-use quorumscope_lab::presentation::snapshots::SnapshotContents;
-use quorumscope_lab::presentation::view_model::{MessageDisplay, ShownValue};
-use quorumscope_lab::view::{MessageView, View};
+use quorumscope_lab::state::MessageView;
+use quorumscope_view::View;
+use quorumscope_view::snapshots::SnapshotContents;
+use quorumscope_view::view_model::{MessageDisplay, ShownValue};
 
 use super::text_fit::{MIN_FONT_SIZE, first_fit, shrink_to_fit};
 use super::{lanes, wording};

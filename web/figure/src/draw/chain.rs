@@ -4,8 +4,8 @@
 //! parent, whose quorum certificate (QC) it carries. A bracket spans the chain of blocks that caused the latest commit.
 
 use quorumscope_core::record::Names;
-use quorumscope_lab::presentation::view_model::{self, Block, Board, Tree};
-use quorumscope_lab::view::View;
+use quorumscope_view::View;
+use quorumscope_view::view_model::{self, Block, Board, Tree};
 
 use super::text_fit::{LEADING, MARGIN, SMALL, first_fit, label, legend, small};
 use super::{lanes, wording};

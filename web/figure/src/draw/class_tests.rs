@@ -2,7 +2,7 @@
 
 use quorumscope_core::types::NodeId;
 use quorumscope_lab::scenario::{Run, Scenario};
-use quorumscope_lab::view::View;
+use quorumscope_view::View;
 
 use super::cluster::{ClusterPicture, Details, Highlights};
 use super::round_tests::{find_by_test_id, run_timeline, texts};

@@ -2,8 +2,9 @@
 
 use quorumscope_core::record::Names;
 use quorumscope_core::types::ClientId;
-use quorumscope_lab::presentation::view_model::{self, Glyph, RequestStatus};
-use quorumscope_lab::view::{ClientView, View};
+use quorumscope_lab::state::ClientView;
+use quorumscope_view::View;
+use quorumscope_view::view_model::{self, Glyph, RequestStatus};
 
 use super::cluster::Details;
 use crate::scene::geometry::Point;

@@ -6,8 +6,8 @@
 
 use quorumscope_core::record::{Endpoint, Names};
 use quorumscope_core::types::{LogIndex, NodeId};
-use quorumscope_lab::presentation::explanation::committed::CommitSupport;
-use quorumscope_lab::view::View;
+use quorumscope_view::View;
+use quorumscope_view::causes::committed::CommitSupport;
 
 pub use super::details::Details;
 use super::labels::{LabelContent, NodeLabel};

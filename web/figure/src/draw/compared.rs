@@ -1,8 +1,8 @@
 //! Marks the node that evaluates a rule, and the nodes whose entries or votes the rule reads.
 
 use quorumscope_core::types::NodeId;
-use quorumscope_lab::presentation::step::{Compared, ComparedEntries};
-use quorumscope_lab::view::View;
+use quorumscope_view::View;
+use quorumscope_view::step::{Compared, ComparedEntries};
 
 use super::cluster::ClusterPicture;
 use super::text_fit::{SMALL, label};

@@ -2,7 +2,7 @@
 
 use quorumscope_core::record::Names;
 use quorumscope_core::types::Term;
-use quorumscope_lab::view::View;
+use quorumscope_view::View;
 
 use crate::scene::layout::{Banner, Participants};
 use crate::scene::ring::{self, hue_in};

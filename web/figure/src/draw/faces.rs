@@ -4,9 +4,9 @@
 //! node.
 
 use quorumscope_core::types::NodeId;
-use quorumscope_lab::presentation::equivocation::Face;
-use quorumscope_lab::presentation::view_model::ShownValue;
-use quorumscope_lab::view::View;
+use quorumscope_view::View;
+use quorumscope_view::equivocation::Face;
+use quorumscope_view::view_model::ShownValue;
 
 use super::cell::{CELL_HEIGHT, CellStyle, EntryStage};
 use super::cluster::Details;

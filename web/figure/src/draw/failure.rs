@@ -2,7 +2,7 @@
 
 use quorumscope_core::record::{Endpoint, Names};
 use quorumscope_core::types::{LogIndex, NodeId};
-use quorumscope_lab::view::{Failure, View};
+use quorumscope_view::{Failure, View};
 
 use super::cell::{CellRect, cell_box};
 use super::cluster::Layers;

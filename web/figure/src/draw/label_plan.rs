@@ -9,8 +9,9 @@ use std::rc::Rc;
 
 use quorumscope_core::internal::small_sort;
 use quorumscope_core::record::Endpoint;
-use quorumscope_lab::presentation::view_model::{Glyph, MessageKind};
-use quorumscope_lab::view::{Liveness, View};
+use quorumscope_lab::state::Liveness;
+use quorumscope_view::View;
+use quorumscope_view::view_model::{Glyph, MessageKind};
 
 use super::card::{Card, CardForm, CardPainter};
 use super::cell::is_byzantine;

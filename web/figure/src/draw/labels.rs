@@ -5,9 +5,9 @@
 //!
 //! The layout has reserved the space of a name that an author has chosen. The label continues that name if it can.
 
-use quorumscope_lab::presentation::state::replay_node_state;
-use quorumscope_lab::presentation::view_model::RingStyle;
-use quorumscope_lab::view::View;
+use quorumscope_view::View;
+use quorumscope_view::machine_state::replay_node_state;
+use quorumscope_view::view_model::RingStyle;
 
 use super::cluster::Details;
 use super::log_tail::LogTailRows;

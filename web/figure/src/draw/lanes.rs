@@ -7,9 +7,10 @@ use core::ops::Range;
 
 use quorumscope_core::record::{Endpoint, Names};
 use quorumscope_core::types::{Term, Time};
-use quorumscope_lab::presentation::lanes::{Flight, FlightEnd, Lanes, Round, StateInterval};
-use quorumscope_lab::presentation::view_model::{Glyph, MessageDisplay, MessageKind, VoteTags};
-use quorumscope_lab::view::{Liveness, View};
+use quorumscope_lab::state::Liveness;
+use quorumscope_view::View;
+use quorumscope_view::lanes::{Flight, FlightEnd, Lanes, Round, StateInterval};
+use quorumscope_view::view_model::{Glyph, MessageDisplay, MessageKind, VoteTags};
 
 use super::text_fit::{SMALL, label, shrink_to_fit, small};
 use super::{card, names, wording};

@@ -3,10 +3,10 @@
 //! A row always has its node's last entry. Empty cells after it show that another log is longer.
 
 use quorumscope_core::types::{LogIndex, NodeId};
-use quorumscope_lab::presentation::equivocation::Equivocation;
-use quorumscope_lab::presentation::snapshots::SnapshotContents;
-use quorumscope_lab::presentation::view_model::{self, ConflictSide, LogSlot, RequestIdentity, ShownValue};
-use quorumscope_lab::view::View;
+use quorumscope_view::View;
+use quorumscope_view::equivocation::Equivocation;
+use quorumscope_view::snapshots::SnapshotContents;
+use quorumscope_view::view_model::{self, ConflictSide, LogSlot, RequestIdentity, ShownValue};
 
 use super::cell::{CELL_HEIGHT, CellStyle, EntryStage, cell_box, term_colour};
 use super::cluster::Details;

@@ -18,9 +18,9 @@ mod snapshot;
 mod tests;
 
 use quorumscope_core::types::{LogIndex, NodeId};
-use quorumscope_lab::presentation::members::MemberStatus;
-use quorumscope_lab::presentation::view_model;
-use quorumscope_lab::view::{NodeView, View};
+use quorumscope_lab::state::NodeView;
+use quorumscope_view::members::MemberStatus;
+use quorumscope_view::{View, view_model};
 
 pub use compared::compared_frames;
 pub use motion::moving;

@@ -52,10 +52,10 @@ mod zones;
 
 use quorumscope_core::record::Names;
 use quorumscope_core::types::{NodeId, Time};
-use quorumscope_lab::presentation::chart::Chart;
-use quorumscope_lab::presentation::lanes::Lanes;
 use quorumscope_lab::scenario::unknown;
-use quorumscope_lab::view::View;
+use quorumscope_view::View;
+use quorumscope_view::chart::Chart;
+use quorumscope_view::lanes::Lanes;
 use strum::{EnumString, IntoStaticStr};
 
 pub(crate) use film::{FRAME_MS, Film};

@@ -2,8 +2,8 @@
 
 use quorumscope_core::record::Endpoint;
 use quorumscope_core::types::{ClientId, NodeId};
-use quorumscope_lab::presentation::view_model;
-use quorumscope_lab::view::{NodeView, View};
+use quorumscope_lab::state::NodeView;
+use quorumscope_view::{View, view_model};
 
 use super::text_fit::{SMALL, label, shrink_to_fit};
 use super::zones;

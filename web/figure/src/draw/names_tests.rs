@@ -3,9 +3,10 @@
 use proptest::prelude::*;
 use quorumscope_core::record::{DiskSpeed, Endpoint, Names, Zone};
 use quorumscope_core::types::{ClientId, NodeId, Time, TimeDelta};
-use quorumscope_lab::presentation::chart::Charts;
 use quorumscope_lab::scenario::ProtocolName;
-use quorumscope_lab::view::{ClientView, Liveness, NodeView, View};
+use quorumscope_lab::state::{ClientView, Liveness, NodeView};
+use quorumscope_view::View;
+use quorumscope_view::chart::Charts;
 use roxmltree::Document;
 
 use super::cluster::{ClusterPicture, Details, Highlights};

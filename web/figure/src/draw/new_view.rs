@@ -4,8 +4,8 @@
 
 use quorumscope_core::record::Names;
 use quorumscope_core::types::Term;
-use quorumscope_lab::presentation::view_model::{NewViewTable, Report, ReportColumn};
-use quorumscope_lab::view::View;
+use quorumscope_view::View;
+use quorumscope_view::view_model::{NewViewTable, Report, ReportColumn};
 
 use super::board::described;
 use super::text_fit::label;

@@ -3,8 +3,8 @@
 //! The name, role and term are inside the circle, where nothing can cover them. The outline also shows the role, and
 //! the colour the term. All shapes are relative to the node's centre.
 
-use quorumscope_lab::presentation::members::MemberStatus;
-use quorumscope_lab::presentation::view_model::{self, RingStyle};
+use quorumscope_view::members::MemberStatus;
+use quorumscope_view::view_model::{self, RingStyle};
 
 use super::cluster::{Details, Highlights};
 use super::slow_disk;

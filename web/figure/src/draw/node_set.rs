@@ -2,8 +2,8 @@
 
 use quorumscope_core::internal::small_sort;
 use quorumscope_core::types::NodeId;
-use quorumscope_lab::presentation::view_model::{self, NodeSet};
-use quorumscope_lab::view::View;
+use quorumscope_view::View;
+use quorumscope_view::view_model::{self, NodeSet};
 
 use super::cluster::{Details, Layers};
 use crate::scene::geometry::{Point, atan2};

@@ -7,9 +7,9 @@
 use core::f64::consts::TAU;
 
 use quorumscope_core::types::NodeId;
-use quorumscope_lab::presentation::step::Compared;
-use quorumscope_lab::presentation::view_model::{self, NewViewTable, Tally, Topic};
-use quorumscope_lab::view::View;
+use quorumscope_view::View;
+use quorumscope_view::step::Compared;
+use quorumscope_view::view_model::{self, NewViewTable, Tally, Topic};
 
 use super::cluster::{Details, Layers};
 use super::lanes;

@@ -1,7 +1,7 @@
 //! The cluster panel of a figure: the cluster with a legend and a clock.
 
 use quorumscope_core::types::NodeId;
-use quorumscope_lab::view::View;
+use quorumscope_view::View;
 
 use super::cluster::{ClusterPicture, Details, Highlights};
 use super::traffic::{LabelHistory, TrafficFrame};

@@ -6,11 +6,11 @@
 
 use quorumscope_core::record::{DropReason, Endpoint};
 use quorumscope_core::types::NodeId;
-use quorumscope_lab::presentation::chart::{Chart, PhaseColumn};
-use quorumscope_lab::presentation::lanes::{Flight, FlightEnd};
-use quorumscope_lab::presentation::step::Compared;
-use quorumscope_lab::presentation::view_model::{Glyph, VoteTags};
-use quorumscope_lab::view::View;
+use quorumscope_view::View;
+use quorumscope_view::chart::{Chart, PhaseColumn};
+use quorumscope_view::lanes::{Flight, FlightEnd};
+use quorumscope_view::step::Compared;
+use quorumscope_view::view_model::{Glyph, VoteTags};
 
 use super::lanes::{colour as term_colour, selectable_message};
 use super::text_fit::{MARGIN, SMALL, first_fit, label, lines, shrink_to_fit};

@@ -5,10 +5,10 @@
 
 use quorumscope_core::record::Endpoint;
 use quorumscope_core::types::NodeId;
-use quorumscope_lab::presentation::chart::{Chart, VoteLocation};
-use quorumscope_lab::presentation::step::Compared;
-use quorumscope_lab::presentation::view_model::{self, Board, Row, Tally, Topic, VoteProgress};
-use quorumscope_lab::view::View;
+use quorumscope_view::View;
+use quorumscope_view::chart::{Chart, VoteLocation};
+use quorumscope_view::step::Compared;
+use quorumscope_view::view_model::{self, Board, Row, Tally, Topic, VoteProgress};
 
 use super::tally::{self, Form, TallyStyle};
 use super::text_fit::{MARGIN, label, legend, lines, scaled, small};

@@ -1,9 +1,9 @@
 //! Checks the contents and label legibility of the round, board and log panels.
 
 use quorumscope_core::types::{Term, Time};
-use quorumscope_lab::presentation::chart::Charts;
-use quorumscope_lab::presentation::timeline::Timeline;
 use quorumscope_lab::scenario::Run;
+use quorumscope_view::chart::Charts;
+use quorumscope_view::timeline::Timeline;
 
 use super::{board, lanes, logs, round};
 use crate::scene::lanes::{LanesLayout, window};

@@ -2,8 +2,9 @@
 
 use quorumscope_core::record::Endpoint;
 use quorumscope_core::types::{Digest, LogIndex, NodeId};
-use quorumscope_lab::presentation::view_model::MessageDisplay;
-use quorumscope_lab::view::{MessageView, View};
+use quorumscope_lab::state::MessageView;
+use quorumscope_view::View;
+use quorumscope_view::view_model::MessageDisplay;
 
 use super::cell::{CELL_HEIGHT, CellStyle, TWO_LINE_HEIGHT, carried_snapshot, cell_box, is_byzantine};
 use super::text_fit::first_fit;

@@ -9,10 +9,10 @@ use core::f64::consts::TAU;
 
 use quorumscope_core::record::{DiskSpeed, Names, Role};
 use quorumscope_core::types::{NodeId, Term};
-use quorumscope_lab::presentation::members::MemberStatus;
-pub use quorumscope_lab::presentation::view_model::{RingStyle, Tally, pbft_status_tally};
-use quorumscope_lab::presentation::view_model::{RoleDisplay, ShownValue};
-use quorumscope_lab::view::Liveness;
+use quorumscope_lab::state::Liveness;
+use quorumscope_view::members::MemberStatus;
+pub use quorumscope_view::view_model::{RingStyle, Tally, pbft_status_tally};
+use quorumscope_view::view_model::{RoleDisplay, ShownValue};
 
 use super::cell::{CELL_HEIGHT, CellStyle, EntryStage};
 use super::cluster::{Details, Highlights};

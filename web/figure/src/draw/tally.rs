@@ -6,8 +6,8 @@
 
 use quorumscope_core::record::Names;
 use quorumscope_core::types::NodeId;
-use quorumscope_lab::presentation::step::Compared;
-use quorumscope_lab::presentation::view_model::{Seat, SeatRow, Standing, Tally, Topic};
+use quorumscope_view::step::Compared;
+use quorumscope_view::view_model::{Seat, SeatRow, Standing, Tally, Topic};
 
 use super::board::described;
 use super::text_fit::label;

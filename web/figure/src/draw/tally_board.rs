@@ -5,9 +5,9 @@
 
 use quorumscope_core::record::Endpoint;
 use quorumscope_core::types::NodeId;
-use quorumscope_lab::presentation::step::Compared;
-use quorumscope_lab::presentation::view_model::{self, NewViewTable, Tally};
-use quorumscope_lab::view::View;
+use quorumscope_view::View;
+use quorumscope_view::step::Compared;
+use quorumscope_view::view_model::{self, NewViewTable, Tally};
 
 use super::new_view::TableDrawing;
 use super::tally::{self, Form, MIN_SCALE, TallyStyle};

@@ -1,10 +1,9 @@
 //! Checks that the tallies in the cluster picture are present, legible, and cover nothing.
 
 use quorumscope_core::types::Time;
-use quorumscope_lab::presentation::timeline::Timeline;
-use quorumscope_lab::presentation::view_model;
 use quorumscope_lab::scenario::{Run, lecture_run};
-use quorumscope_lab::view::View;
+use quorumscope_view::timeline::Timeline;
+use quorumscope_view::{View, view_model};
 
 use super::cluster::{ClusterPicture, Details, Highlights};
 use super::round_tests::{find_by_test_id, run_timeline, texts};

@@ -1,8 +1,7 @@
 //! Draws each node's timer as a bar. All bars have one scale, so that their timeouts can be compared.
 
 use quorumscope_core::types::NodeId;
-use quorumscope_lab::presentation::view_model;
-use quorumscope_lab::view::View;
+use quorumscope_view::{View, view_model};
 
 use super::cluster::Details;
 use super::text_fit::{MARGIN, label, small};

@@ -1,8 +1,8 @@
 //! Draws the parts of the cluster that change every frame: timers, messages and the markers of dropped messages.
 
 use quorumscope_core::record::{DropReason, Endpoint};
-use quorumscope_lab::presentation::view_model::MessageKind;
-use quorumscope_lab::view::View;
+use quorumscope_view::View;
+use quorumscope_view::view_model::MessageKind;
 
 use super::card::{Card, CardPainter};
 use super::cluster::ClusterPicture;

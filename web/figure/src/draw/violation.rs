@@ -2,8 +2,8 @@
 //! intervals of a stale read and of the write that it missed.
 
 use quorumscope_core::record::Names;
-use quorumscope_lab::presentation::view_model::{self, Conflict, ConflictSide};
-use quorumscope_lab::view::View;
+use quorumscope_view::View;
+use quorumscope_view::view_model::{self, Conflict, ConflictSide};
 
 use super::cluster::{Details, Layers};
 use super::text_fit::{first_fit, label, shrink_to_fit};

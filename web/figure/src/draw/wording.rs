@@ -2,10 +2,10 @@
 
 use quorumscope_core::record::{DiskSpeed, Endpoint, Names};
 use quorumscope_core::types::{Digest, LogIndex, NodeId, Term, Time};
-use quorumscope_lab::presentation::lanes::{Flight, FlightEnd};
-use quorumscope_lab::presentation::members::MemberStatus;
-use quorumscope_lab::presentation::snapshots::{SnapshotContents, short_hash};
-use quorumscope_lab::presentation::view_model::{
+use quorumscope_view::lanes::{Flight, FlightEnd};
+use quorumscope_view::members::MemberStatus;
+use quorumscope_view::snapshots::{SnapshotContents, short_hash};
+use quorumscope_view::view_model::{
     Cell, LogNote, NewViewTable, Report, ReportColumn, Seat, ShownValue, Standing, Tally,
 };
 

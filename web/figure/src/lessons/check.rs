@@ -9,8 +9,8 @@
 
 use quorumscope_core::record::{Body, Names, Record};
 use quorumscope_core::types::{Time, TimeDelta};
-use quorumscope_lab::presentation::{explanation, narrate};
 use quorumscope_lab::scenario::{Expect, ExpectationResult, ProtocolName, Run, Scenario, When, parse_duration};
+use quorumscope_view::{causes, event_list};
 
 use super::names::{display_word, page_with_ids, with_ids};
 use super::{Error, Lesson, Page, Slide, read_time};
@@ -202,11 +202,11 @@ fn narration_lines(records: &[Record], protocol: ProtocolName, names: &Names) ->
     // The simulator numbers its records in order.
     let lookup = |id| records.get(records.binary_search_by_key(&id, |record| record.id).ok()?);
     let is_printed = |record: &&Record| {
-        matches!(record.body, Body::Event(_)) || narrate::event_line(record, protocol, lookup, names).is_some()
+        matches!(record.body, Body::Event(_)) || event_list::event_line(record, protocol, lookup, names).is_some()
     };
     records
         .iter()
         .filter(is_printed)
-        .map(|record| (record.at, explanation::explain(record, protocol, lookup, names).sentence))
+        .map(|record| (record.at, causes::explain(record, protocol, lookup, names).sentence))
         .collect()
 }

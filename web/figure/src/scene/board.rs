@@ -3,7 +3,7 @@
 //! Each view has a column, in order. The chain to the newest certified block takes the first lane, and forks take the
 //! lanes below.
 
-use quorumscope_lab::presentation::view_model::{Block, Tree};
+use quorumscope_view::view_model::{Block, Tree};
 
 /// The positions of the blocks of a tree.
 #[derive(Clone, Debug, PartialEq)]

@@ -5,8 +5,9 @@
 
 use quorumscope_core::record::Endpoint;
 use quorumscope_core::types::RecordId;
-use quorumscope_lab::presentation::view_model::{self, Glyph, MessageDisplay, MessageLabel};
-use quorumscope_lab::view::{MessageView, View};
+use quorumscope_lab::state::MessageView;
+use quorumscope_view::View;
+use quorumscope_view::view_model::{self, Glyph, MessageDisplay, MessageLabel};
 
 use super::motion::{self, Micros, Pace};
 

@@ -5,8 +5,9 @@
 
 use quorumscope_core::entry::{Entry, EntryKind};
 use quorumscope_core::types::LogIndex;
-use quorumscope_lab::presentation::members::MemberStatus;
-use quorumscope_lab::view::{NodeView, View};
+use quorumscope_lab::state::NodeView;
+use quorumscope_view::View;
+use quorumscope_view::members::MemberStatus;
 
 use super::ring::find_conflict;
 

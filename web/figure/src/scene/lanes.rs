@@ -5,8 +5,8 @@
 
 use quorumscope_core::record::{Endpoint, Names};
 use quorumscope_core::types::RecordId;
-use quorumscope_lab::presentation::lanes::{Flight, FlightEnd, Round};
-use quorumscope_lab::view::View;
+use quorumscope_view::View;
+use quorumscope_view::lanes::{Flight, FlightEnd, Round};
 
 use super::geometry::Point;
 use super::layout::Size;
@@ -252,9 +252,9 @@ pub fn neighbour(
 mod tests {
     use quorumscope_core::record::{DropReason, Names};
     use quorumscope_core::types::{ClientId, NodeId, RequestNumber, Time};
-    use quorumscope_lab::presentation::lanes::Phase;
-    use quorumscope_lab::presentation::view_model;
-    use quorumscope_lab::view::{Content, NodeView};
+    use quorumscope_lab::state::{Content, NodeView};
+    use quorumscope_view::lanes::Phase;
+    use quorumscope_view::view_model;
 
     use super::*;
 

@@ -5,8 +5,9 @@
 
 use quorumscope_core::record::{Body, DropReason, Endpoint, Record};
 use quorumscope_core::types::{NodeId, RecordId};
-use quorumscope_lab::presentation::timeline::Timeline;
-use quorumscope_lab::view::{ClockView, Liveness, MessageView, View};
+use quorumscope_lab::state::{ClockView, Liveness, MessageView};
+use quorumscope_view::View;
+use quorumscope_view::timeline::Timeline;
 
 use super::arrange::GAP;
 use super::geometry::{Lane, Point};
@@ -87,7 +88,7 @@ pub fn clock_at(clock: &ClockView, time: Micros) -> Micros {
 
 /// Returns the remaining and total duration of a node's timer, in microseconds on the node's local clock.
 #[must_use]
-pub fn timer_left(node: &quorumscope_lab::view::NodeView, time: Micros) -> Option<(Micros, Micros)> {
+pub fn timer_left(node: &quorumscope_lab::state::NodeView, time: Micros) -> Option<(Micros, Micros)> {
     let timer = node.status.timer?;
     let total = Micros::from(timer.deadline) - Micros::from(timer.armed);
     let remaining = Micros::from(timer.deadline) - clock_at(&node.clock, time);
@@ -201,7 +202,7 @@ pub fn fade(appeared_at: Micros, time: Micros, fade_duration: Micros) -> f64 {
 mod tests {
     use quorumscope_core::record::{Timer, TimerKind};
     use quorumscope_core::types::{ClientId, MonoTime, Time};
-    use quorumscope_lab::view::{Content, NodeView};
+    use quorumscope_lab::state::{Content, NodeView};
 
     use super::*;
     use crate::scene::layout::Size;

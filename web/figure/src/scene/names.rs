@@ -4,7 +4,7 @@
 
 use quorumscope_core::record::Endpoint;
 use quorumscope_core::types::NodeId;
-use quorumscope_lab::view::View;
+use quorumscope_view::View;
 
 use super::layout::Size;
 use crate::shape::colour::FOREGROUND;

@@ -5,11 +5,12 @@
 
 use quorumscope_core::record::{DiskSpeed, Endpoint, Role};
 use quorumscope_core::types::{NodeId, Term, TimeDelta};
-use quorumscope_lab::presentation::equivocation::{Equivocation, Face};
-use quorumscope_lab::presentation::members::MemberStatus;
-use quorumscope_lab::presentation::view_model::{self, Conflict, RingStyle, RoleDisplay, ThreatDisplay};
 use quorumscope_lab::protocols::ProtocolName;
-use quorumscope_lab::view::{Liveness, NodeView, View};
+use quorumscope_lab::state::{Liveness, NodeView};
+use quorumscope_view::View;
+use quorumscope_view::equivocation::{Equivocation, Face};
+use quorumscope_view::members::MemberStatus;
+use quorumscope_view::view_model::{self, Conflict, RingStyle, RoleDisplay, ThreatDisplay};
 
 use super::geometry::{FixedDecimal, Lane, Point};
 use super::layout::Layout;

@@ -7,7 +7,8 @@ use quorumscope_core::quorum::{ByzantineQuorum, majority};
 use quorumscope_core::record::Endpoint;
 use quorumscope_core::types::NodeId;
 use quorumscope_lab::scenario::{QUORUM_RULES, Scenario};
-use quorumscope_lab::view::{Liveness, NodeView, View};
+use quorumscope_lab::state::{Liveness, NodeView};
+use quorumscope_view::View;
 
 /// Whether a scenario runs with quorums that are one vote too small.
 #[must_use]

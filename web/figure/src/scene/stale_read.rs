@@ -7,7 +7,8 @@ use quorumscope_core::machine::kv::{Action, Operation};
 use quorumscope_core::protocol::ReadConsistency;
 use quorumscope_core::record::{OperationResult, Verdict};
 use quorumscope_core::types::{ClientId, Time};
-use quorumscope_lab::view::{OperationView, View};
+use quorumscope_lab::state::OperationView;
+use quorumscope_view::View;
 
 /// A longer history is not searched, because the view may have dropped its oldest writes.
 const MAX_OPERATIONS: usize = 1_000;
@@ -147,7 +148,7 @@ mod tests {
 
     use quorumscope_core::machine::kv::WriteResult;
     use quorumscope_core::types::{NodeId, RequestNumber, TimeDelta};
-    use quorumscope_lab::view::ClientView;
+    use quorumscope_lab::state::ClientView;
 
     use super::*;
 

@@ -4,9 +4,9 @@
 
 use core::ops::Range;
 
-use quorumscope_lab::presentation::chart::{Chart, PhaseColumn};
-use quorumscope_lab::presentation::view_model::{self, Board};
-use quorumscope_lab::view::View;
+use quorumscope_view::View;
+use quorumscope_view::chart::{Chart, PhaseColumn};
+use quorumscope_view::view_model::{self, Board};
 
 use super::geometry::Point;
 use super::lanes::{LanesLayout, gutter_width};

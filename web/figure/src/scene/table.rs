@@ -10,10 +10,11 @@ use quorumscope_core::entry::Entry;
 use quorumscope_core::internal::small_sort;
 use quorumscope_core::record::TransferProgress;
 use quorumscope_core::types::{LogIndex, NodeId, Term};
-use quorumscope_lab::presentation::members::MemberStatus;
-use quorumscope_lab::presentation::snapshots::SnapshotContents;
-use quorumscope_lab::presentation::view_model::{self, NodeLog, RingStyle, ShownValue};
-use quorumscope_lab::view::{Liveness, NodeView, View};
+use quorumscope_lab::state::{Liveness, NodeView};
+use quorumscope_view::View;
+use quorumscope_view::members::MemberStatus;
+use quorumscope_view::snapshots::SnapshotContents;
+use quorumscope_view::view_model::{self, NodeLog, RingStyle, ShownValue};
 
 use super::columns::{Column, Divergence, Extent};
 use super::ring::hue_in;

@@ -2,7 +2,7 @@
 
 use quorumscope_core::record::Names;
 use quorumscope_core::types::NodeId;
-use quorumscope_lab::view::View;
+use quorumscope_view::View;
 
 use super::names::{self, Name};
 use crate::shape::colour::FOREGROUND;

@@ -1,6 +1,6 @@
 //! Fill, stroke and font styles, and text width estimation.
 
-use quorumscope_lab::presentation::view_model;
+use quorumscope_view::view_model;
 
 use super::Colour;
 use crate::scene::geometry::{FixedDecimal, Point};

@@ -8,7 +8,7 @@ use quorumscope_core::rules::Rule;
 use quorumscope_core::types::NodeId;
 use quorumscope_lab::scenario::share::{self, ShareLink};
 use quorumscope_lab::scenario::{Run, Scenario};
-use quorumscope_lab::view::Liveness;
+use quorumscope_lab::state::Liveness;
 
 use super::*;
 use crate::keys;

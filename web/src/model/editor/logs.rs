@@ -12,7 +12,8 @@ use quorumscope_core::types::{LogIndex, NodeId, Term};
 use quorumscope_lab::log_judge::{self, Answer, History, NodeLog, Verdict};
 use quorumscope_lab::scenario::{ProtocolName, Scenario};
 use quorumscope_lab::sim::NodeSetup;
-use quorumscope_lab::view::{NodeView, View};
+use quorumscope_lab::state::NodeView;
+use quorumscope_view::View;
 
 use crate::document::Document;
 use crate::model::selection::{Sheet, Views};

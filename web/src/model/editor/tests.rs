@@ -3,7 +3,7 @@
 use quorumscope_core::record::Command;
 use quorumscope_core::types::NodeId;
 use quorumscope_lab::protocols::ProtocolName;
-use quorumscope_lab::view::Liveness;
+use quorumscope_lab::state::Liveness;
 
 use super::sliders::sliders;
 use super::*;

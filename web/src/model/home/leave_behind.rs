@@ -5,8 +5,7 @@
 
 use quorumscope_core::record::{Command, Names};
 use quorumscope_core::types::LogIndex;
-use quorumscope_lab::presentation::view_model;
-use quorumscope_lab::view::View;
+use quorumscope_view::{View, view_model};
 
 use crate::model::Player;
 use crate::model::faults::Outage;

@@ -9,10 +9,10 @@ mod leave_behind;
 use quorumscope_core::record::{Command, Endpoint};
 use quorumscope_core::types::NodeId;
 use quorumscope_figure::first_screen;
-use quorumscope_lab::presentation::view_model;
 use quorumscope_lab::protocols::ProtocolName;
 use quorumscope_lab::scenario::{Scenario, Step, StepCommand};
-use quorumscope_lab::view::{Liveness, MessageView, View};
+use quorumscope_lab::state::{Liveness, MessageView};
+use quorumscope_view::{View, view_model};
 
 use super::cursor::{CursorLocation, Recent};
 use super::faults::{self, Fault, Outage};

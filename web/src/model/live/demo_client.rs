@@ -3,7 +3,8 @@
 use quorumscope_core::machine::kv::Operation;
 use quorumscope_core::record::{ClientOperation, Command};
 use quorumscope_core::types::NodeId;
-use quorumscope_lab::view::{Liveness, View};
+use quorumscope_lab::state::Liveness;
+use quorumscope_view::View;
 
 /// The only key that the client writes. The request form starts with another one.
 const KEY: &str = "tick";

@@ -5,7 +5,8 @@
 
 use quorumscope_core::record::Command;
 use quorumscope_core::types::Time;
-use quorumscope_lab::view::{Liveness, View};
+use quorumscope_lab::state::Liveness;
+use quorumscope_view::View;
 
 use super::demo_client::DemoClient;
 use crate::model::faults::Outage;

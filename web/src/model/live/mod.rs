@@ -373,7 +373,7 @@ impl Laboratory {
 #[cfg(test)]
 mod tests {
     use quorumscope_core::types::NodeId;
-    use quorumscope_lab::view::View;
+    use quorumscope_view::View;
 
     use super::*;
     use crate::shared::Shared;

@@ -6,7 +6,7 @@
 
 use std::collections::VecDeque;
 
-use quorumscope_lab::presentation::timeline::Timeline;
+use quorumscope_view::timeline::Timeline;
 
 use super::demo_client;
 use super::slow_motion::{PeriodKind, SlowMotionPeriod};

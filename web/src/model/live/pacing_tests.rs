@@ -5,10 +5,10 @@ use std::sync::Arc;
 use quorumscope_core::machine::kv::Operation;
 use quorumscope_core::record::{Body, Command, Names, NodeState, Roster};
 use quorumscope_core::types::NodeId;
-use quorumscope_lab::presentation::view_model::{self, MessageKind};
 use quorumscope_lab::scenario::Scenario;
 use quorumscope_lab::sim::Simulation;
-use quorumscope_lab::view::Liveness;
+use quorumscope_lab::state::Liveness;
+use quorumscope_view::view_model::{self, MessageKind};
 
 use super::*;
 use crate::model::{Action, Model};

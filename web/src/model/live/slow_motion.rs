@@ -14,8 +14,9 @@ use quorumscope_core::machine::user::Control;
 use quorumscope_core::protocol::Outcome;
 use quorumscope_core::record::{Body, ClientOperation, NodeStatus, Record, Verdict};
 use quorumscope_core::types::{ClientId, LogIndex, NodeId, RecordId, RequestNumber, Term, Time, TimeDelta};
-use quorumscope_lab::presentation::milestone::Milestone;
 use quorumscope_lab::protocols::ProtocolName;
+use quorumscope_view::ProtocolExt as _;
+use quorumscope_view::milestone::Milestone;
 
 /// The maximum number of tracked requests, and of tracked chunks. The oldest one is forgotten first.
 const MAX_TRACKED: usize = 1_024;

@@ -7,8 +7,8 @@ use litemap::LiteMap;
 use quorumscope_core::internal::small_sort;
 use quorumscope_core::record::{Body, Names, Record};
 use quorumscope_core::types::{RecordId, Time};
-use quorumscope_lab::presentation::timeline::Timeline;
-use quorumscope_lab::presentation::view_model::{self, MessageKind};
+use quorumscope_view::timeline::Timeline;
+use quorumscope_view::view_model::{self, MessageKind};
 
 use super::slow_motion::PeriodKind;
 use crate::scene::motion::Micros;

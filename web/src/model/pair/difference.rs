@@ -5,8 +5,8 @@
 
 use quorumscope_core::record::{Body, Names, Record};
 use quorumscope_core::types::{RecordId, Time};
-use quorumscope_lab::presentation::explanation;
-use quorumscope_lab::presentation::timeline::Timeline;
+use quorumscope_view::causes;
+use quorumscope_view::timeline::Timeline;
 
 use super::ledger::{Ledger, Reply, Request};
 use super::moving::event_end;
@@ -93,7 +93,7 @@ fn describe_event(
 fn describe_record(timeline: &Timeline, record: &Record) -> String {
     let reader = timeline.reader();
     let lookup = |id: RecordId| reader.record_by_id(id);
-    let sentence = explanation::sentence_with_client_name(record, timeline.protocol(), lookup, timeline.names());
+    let sentence = causes::sentence_with_client_name(record, timeline.protocol(), lookup, timeline.names());
     match record.body {
         Body::Departed { arrives: Some(arrives), .. } => words::with_arrival_time(&sentence, arrives),
         _ => sentence,

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use quorumscope_core::record::{Body, ClientOperation, OperationResult, Record, Verdict};
 use quorumscope_core::types::{ClientId, RequestNumber, Time, TimeDelta};
 use quorumscope_core::wire::encode_message;
-use quorumscope_lab::presentation::timeline::Timeline;
+use quorumscope_view::timeline::Timeline;
 
 use super::Traffic;
 

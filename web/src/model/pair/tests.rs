@@ -5,7 +5,7 @@ use quorumscope_core::types::{NodeId, Time, TimeDelta};
 use quorumscope_figure::translate;
 use quorumscope_lab::scenario::share::{self, ShareLink};
 use quorumscope_lab::scenario::{Run, Scenario, StepCommand};
-use quorumscope_lab::view::Liveness;
+use quorumscope_lab::state::Liveness;
 
 use super::*;
 use crate::model::Action;

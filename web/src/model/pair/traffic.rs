@@ -3,8 +3,8 @@
 use quorumscope_core::entry::EntryKind;
 use quorumscope_core::protocols::{paxos, raft};
 use quorumscope_core::record::{AnyMessage, Body, Names, Record};
-use quorumscope_lab::presentation::timeline::{Reader, Timeline};
-use quorumscope_lab::presentation::view_model::{self, MessageKind};
+use quorumscope_view::timeline::{Reader, Timeline};
+use quorumscope_view::view_model::{self, MessageKind};
 
 /// The purpose of a message between nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

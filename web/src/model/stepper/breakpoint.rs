@@ -4,7 +4,7 @@
 
 use quorumscope_core::record::Record;
 use quorumscope_core::types::NodeId;
-use quorumscope_lab::presentation::paper::PaperRule;
+use quorumscope_view::paper::PaperRule;
 
 use super::Moment;
 use crate::model::cursor::to_record_time;

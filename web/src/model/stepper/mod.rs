@@ -11,9 +11,10 @@ mod tests;
 
 use quorumscope_core::record::Body;
 use quorumscope_core::types::{NodeId, RecordId, Time};
-use quorumscope_lab::presentation::paper::Paper;
-use quorumscope_lab::presentation::step::reasons::rule_reason;
-use quorumscope_lab::presentation::step::{Compared, ComparedEntries, RuleRow, Step, find};
+use quorumscope_view::ProtocolExt as _;
+use quorumscope_view::paper::Paper;
+use quorumscope_view::step::reasons::rule_reason;
+use quorumscope_view::step::{Compared, ComparedEntries, RuleRow, Step, find};
 use strum::{EnumString, IntoStaticStr};
 
 use super::cursor::{CursorLocation, Marks};

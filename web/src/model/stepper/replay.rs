@@ -7,9 +7,9 @@ use quorumscope_core::protocol::RuleOutcome;
 use quorumscope_core::record::{Body, Endpoint};
 use quorumscope_core::rules::Rule;
 use quorumscope_core::types::{NodeId, Time};
-use quorumscope_lab::presentation::paper::PaperRule;
-use quorumscope_lab::presentation::step::StepInput;
-use quorumscope_lab::presentation::timeline::MarkKind;
+use quorumscope_view::paper::PaperRule;
+use quorumscope_view::step::StepInput;
+use quorumscope_view::timeline::MarkKind;
 
 use super::Moment;
 use crate::model::{Effect, Laboratory, Player, Run};

@@ -6,6 +6,7 @@ use quorumscope_core::rules::Rule;
 use quorumscope_core::types::Time;
 use quorumscope_figure::{challenges, glossary};
 use quorumscope_lab::protocols::ProtocolName;
+use quorumscope_view::ProtocolExt as _;
 
 use super::*;
 use crate::document::Document;

@@ -9,11 +9,10 @@ use quorumscope_core::record::Record;
 use quorumscope_core::rules::Rule;
 use quorumscope_core::types::{RecordId, Time, TimeDelta};
 use quorumscope_lab::check::property;
-use quorumscope_lab::presentation::explanation;
-use quorumscope_lab::presentation::narration::{Conditions, Episode, Narrator, Topic};
-use quorumscope_lab::presentation::timeline::Timeline;
 use quorumscope_lab::scenario::{Run, Scenario};
-use quorumscope_lab::view::View;
+use quorumscope_view::captions::{Conditions, Episode, Narrator, Topic};
+use quorumscope_view::timeline::Timeline;
+use quorumscope_view::{ProtocolExt as _, View, causes};
 use serde::{Deserialize, Serialize};
 
 use super::targeted_search::Counterexample;
@@ -154,8 +153,7 @@ impl History {
 
     /// The sentence that the inspector shows for `record`.
     fn describe(&self, record: &Record) -> String {
-        explanation::explain(record, self.timeline.protocol(), |id| self.record_by_id(id), self.timeline.names())
-            .sentence
+        causes::explain(record, self.timeline.protocol(), |id| self.record_by_id(id), self.timeline.names()).sentence
     }
 }
 

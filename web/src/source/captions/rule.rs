@@ -14,9 +14,9 @@ use quorumscope_core::record::{AnyHard, AnyMessage, Body, Record};
 use quorumscope_core::replica::KernelEvent;
 use quorumscope_core::rules::{Rule, RuleKind};
 use quorumscope_core::types::{NodeId, Sequence, Term, Time};
-use quorumscope_lab::presentation::step::reasons::describe_waived_rule;
-use quorumscope_lab::presentation::view_model::peer_message_display;
 use quorumscope_lab::scenario::Scenario;
+use quorumscope_view::step::reasons::describe_waived_rule;
+use quorumscope_view::view_model::peer_message_display;
 
 use super::{Caption, CaptionKind, History};
 use crate::words::captions as words;

@@ -8,7 +8,7 @@ use quorumscope_core::types::{NodeId, Time};
 use quorumscope_figure::rich_text::{self, Span};
 use quorumscope_figure::scene::{motion::Pace, ring};
 use quorumscope_figure::{Control, Error, Event, EventKind, FrameOptions, Overrides, Panel, Script, Theme, read_time};
-use quorumscope_lab::presentation::view_model::RingStyle;
+use quorumscope_view::view_model::RingStyle;
 use wasm_bindgen::prelude::*;
 
 /// A simulation run that can be rendered at any point in time.

@@ -1,8 +1,8 @@
 //! Frames the log entries that a rule reads.
 
 use quorumscope_core::types::LogIndex;
-use quorumscope_lab::presentation::step::Compared;
-use quorumscope_lab::view::View;
+use quorumscope_view::View;
+use quorumscope_view::step::Compared;
 
 use super::sheet::Sheet;
 use crate::draw::cell::cell_box;

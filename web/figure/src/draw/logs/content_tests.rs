@@ -2,9 +2,9 @@
 
 use quorumscope_core::record::{Body, Names};
 use quorumscope_core::types::{NodeId, Time};
-use quorumscope_lab::presentation::timeline::Timeline;
-use quorumscope_lab::presentation::view_model::{self, LogSlot};
-use quorumscope_lab::view::View;
+use quorumscope_view::View;
+use quorumscope_view::timeline::Timeline;
+use quorumscope_view::view_model::{self, LogSlot};
 
 use super::draw;
 use super::tests::PANEL_SIZE;

@@ -7,7 +7,8 @@ use proptest::prelude::*;
 use quorumscope_core::entry::{DurabilityClass, Entry, EntryKind, Tags};
 use quorumscope_core::snapshot::LogBase;
 use quorumscope_core::types::{ClientId, LogIndex, NodeId, RequestNumber, Term, WallTime};
-use quorumscope_lab::view::{Liveness, NodeView, View};
+use quorumscope_lab::state::{Liveness, NodeView};
+use quorumscope_view::View;
 
 use super::sheet::Sheet;
 use super::tests::{PANEL_SIZE, find_by_class};

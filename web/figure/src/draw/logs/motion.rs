@@ -3,8 +3,9 @@
 
 use quorumscope_core::record::Endpoint;
 use quorumscope_core::types::LogIndex;
-use quorumscope_lab::presentation::view_model::{self, NodeLog, ShownValue};
-use quorumscope_lab::view::{MessageView, NodeView, View};
+use quorumscope_lab::state::{MessageView, NodeView};
+use quorumscope_view::View;
+use quorumscope_view::view_model::{self, NodeLog, ShownValue};
 
 use super::sheet::{self, Sheet};
 use super::snapshot;

@@ -1,8 +1,8 @@
 //! Annotates a row of the log table with the node's tallies, or with the leader's search for a matching entry.
 
 use quorumscope_core::types::LogIndex;
-use quorumscope_lab::presentation::view_model::{self, LogNote};
-use quorumscope_lab::view::View;
+use quorumscope_view::View;
+use quorumscope_view::view_model::{self, LogNote};
 
 use super::sheet::{MIN_STRIP, Sheet};
 use crate::draw::board::described;

@@ -4,8 +4,7 @@ use core::ops::RangeInclusive;
 
 use quorumscope_core::entry::EntryKind;
 use quorumscope_core::types::LogIndex;
-use quorumscope_lab::presentation::view_model;
-use quorumscope_lab::view::View;
+use quorumscope_view::{View, view_model};
 
 use crate::draw::cell::{self, CellStyle};
 use crate::draw::text_fit::{LEADING, MARGIN, SMALL};

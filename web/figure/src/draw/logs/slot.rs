@@ -2,7 +2,7 @@
 
 use quorumscope_core::entry::EntryKind;
 use quorumscope_core::record::Names;
-use quorumscope_lab::presentation::view_model;
+use quorumscope_view::view_model;
 
 use super::sheet::Sheet;
 use crate::draw::cell::{CellRect, EntryStage, cell_box};

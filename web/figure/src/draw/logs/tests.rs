@@ -1,7 +1,7 @@
 //! Checks that the log panel shows what the run holds, and that its cells use the available space.
 
 use quorumscope_core::types::Time;
-use quorumscope_lab::presentation::timeline::{MarkKind, Timeline};
+use quorumscope_view::timeline::{MarkKind, Timeline};
 
 use super::{draw, moving};
 use crate::draw::round_tests::{find_by_test_id, run_timeline, texts};

@@ -13,7 +13,7 @@ fn start_run_at(analysis: &Analysis, at: i64) -> Run {
 
 /// Returns the term and the log length of each node.
 fn terms_and_log_lengths(run: &Run) -> Vec<(u64, usize)> {
-    run.simulation().view().nodes.iter().map(|(_, node)| (node.status.term.0, node.log.len())).collect()
+    run.simulation().state().nodes.iter().map(|(_, node)| (node.status.term.0, node.log.len())).collect()
 }
 
 /// The scenario has the terms, the log lengths and the crashed member of that time.

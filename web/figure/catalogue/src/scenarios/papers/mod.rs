@@ -4,8 +4,8 @@
 //! to keep its download small.
 
 use quorumscope_core::types::{NodeId, Time};
-use quorumscope_lab::presentation::paper::PaperRule;
 use quorumscope_lab::protocols::ProtocolName;
+use quorumscope_view::paper::PaperRule;
 
 use super::BuiltInScenario;
 

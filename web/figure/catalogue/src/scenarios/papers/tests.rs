@@ -1,9 +1,9 @@
 //! Compares the runs with the papers' figures.
 
 use quorumscope_core::record::{Command, Names};
-use quorumscope_lab::presentation::view_model;
 use quorumscope_lab::scenario::{Run, Scenario};
-use quorumscope_lab::view::NodeView;
+use quorumscope_lab::state::NodeView;
+use quorumscope_view::{View, view_model};
 
 use super::*;
 
@@ -22,11 +22,11 @@ fn run_to_stage(id: &str, label: &str) -> Run {
 /// Each node's log, with one digit for the term of each entry.
 fn log_terms(run: &Run) -> Vec<String> {
     let term_digits = |node: &NodeView| node.log.iter().map(|entry| entry.term.0.to_string()).collect();
-    run.simulation().view().nodes.values().map(term_digits).collect()
+    run.simulation().state().nodes.values().map(term_digits).collect()
 }
 
 fn commands_of_n1(run: &Run) -> Vec<String> {
-    let view = run.simulation().view();
+    let view = View::of(run.simulation());
     view.nodes[&NodeId(1)]
         .log
         .iter()
@@ -73,7 +73,7 @@ fn figure_7_lets_any_node_campaign() {
         let mut run = run_to_stage("raft-figure-7", "Figure 7");
         run.command(Command::Timeout(candidate)).expect("the node is up");
         run.run_until(Time(150_000));
-        let view = run.simulation().view();
+        let view = View::of(run.simulation());
         let voters = view.nodes.iter().filter(|(_, node)| node.status.voted_for == Some(candidate));
         assert_eq!(voters.map(|(id, _)| id.0.to_string()).collect::<String>(), expected_voters);
         run.run_until(Time(350_000));
@@ -99,7 +99,7 @@ fn figure_12_compacts_five_entries() {
     assert_eq!(commands_of_n1(&before), ["x=3", "y=1", "y=9", "x=2", "x=0", "y=7", "x=5"]);
     let after = run_to_stage("raft-figure-12", "Snapshot");
     assert_eq!(commands_of_n1(&after), ["y=7", "x=5"]);
-    let base = after.simulation().view().nodes[&NodeId(1)].base;
+    let base = after.simulation().state().nodes[&NodeId(1)].base;
     assert_eq!((base.index.0, base.term.0), (5, 3));
 }
 
