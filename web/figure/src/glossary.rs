@@ -180,9 +180,7 @@ mod tests {
     #[test]
     fn ui_and_protocol_texts_reference_known_terms() {
         let mut unknown_terms = Vec::new();
-        for dir in
-            ["../src/words", "../../lab/sim/src/presentation", "../../lab/sim/src/protocols", "../../lab/sim/src/trace"]
-        {
+        for dir in ["../src/words", "../../lab/view/src", "../../lab/sim/src/protocols", "../../lab/sim/src/trace"] {
             collect_unknown_terms(&Path::new(env!("CARGO_MANIFEST_DIR")).join(dir), &mut unknown_terms);
         }
         assert_eq!(unknown_terms, [""; 0]);
