@@ -13,6 +13,7 @@ use quorumscope_lab::scenario::Scenario;
 use quorumscope_lab::scenario::share::{self, ShareLink};
 use quorumscope_lab::sim::Coverage;
 use quorumscope_lab::state::Violation;
+use quorumscope_lab::text::pluralize;
 use serde::Serialize;
 use serde_json::Value;
 
@@ -125,11 +126,6 @@ pub fn describe_violation_of(property: &str) -> String {
     } else {
         format!("The property “{property}” was violated")
     }
-}
-
-/// Formats a count with a noun that has a regular plural.
-pub fn pluralize(count: usize, noun: &str) -> String {
-    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
 }
 
 /// Converts virtual time to milliseconds.

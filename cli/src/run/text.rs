@@ -1,10 +1,11 @@
 //! The text that `run` prints: the failures, the main events, and what was checked.
 
 use quorumscope_lab::scenario::UNDECIDED;
+use quorumscope_lab::text::pluralize;
 use quorumscope_view::run_summary::{self, SummaryEvent};
 
 use super::Report;
-use crate::report::{self, pluralize};
+use crate::report;
 
 /// The maximum length of the text.
 pub const MAX_LINES: usize = 15;

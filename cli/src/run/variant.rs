@@ -5,6 +5,7 @@ use quorumscope_figure::translate::translate;
 use quorumscope_lab::scenario::{
     self, Fact, MAX_NODES, ProtocolName, Scenario, Selector, Step, StepCommand, Trigger, Wait,
 };
+use quorumscope_lab::text::pluralize;
 
 use crate::failure::Failure;
 
@@ -103,7 +104,7 @@ pub fn describe_omissions(original: &Scenario, changed: &Scenario) -> Vec<String
         ("disabled rule", original.rules_off.len(), changed.rules_off.len()),
     ] {
         if after < before {
-            parts.push(crate::report::pluralize(before - after, noun));
+            parts.push(pluralize(before - after, noun));
         }
     }
     if original.settings != changed.settings {

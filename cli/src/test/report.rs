@@ -4,6 +4,7 @@ use std::borrow::Cow;
 use std::path::Path;
 
 use quorumscope_analysis::journal::{Coverage, Failure as Finding};
+use quorumscope_lab::text::pluralize;
 use quorumscope_maelstrom::Scenario;
 use serde::Serialize;
 
@@ -146,7 +147,7 @@ impl Report {
 
     fn summary_lines(&self) -> Vec<String> {
         let Self { time, seeds_failed, seeds_undecided, requests, requests_served, .. } = self;
-        let runs = pluralize(self.runs, "run");
+        let runs = pluralize(self.runs as usize, "run");
         let seconds = self.simulated_ms / 1_000.0;
         let sizes = self.nodes.iter().map(u32::to_string).collect::<Vec<_>>().join(", ");
         let mut lines = vec![match (&self.first_failure, &self.undecided) {
@@ -157,7 +158,7 @@ impl Report {
             (None, None) => format!("No check failed in {runs} ({seconds:.0} s of {time} time; cluster size {sizes})."),
         }];
         if let Some(percent) = (100 * requests_served).checked_div(*requests) {
-            let requests = pluralize(*requests as u64, "request");
+            let requests = pluralize(*requests, "request");
             let caveat = if self.cas_requests > 0 && self.cas_succeeded == 0 { " No cas succeeded." } else { "" };
             lines.push(format!("The nodes served {requests_served} of {requests} ({percent} %).{caveat}"));
         }
@@ -187,7 +188,7 @@ impl Report {
         let Traceback { seed, node, at_ms, lines } = self.traceback.as_ref()?;
         Some(format!(
             "A node printed a traceback in {}. The first is from {node} in seed {seed}, at {:.3} s:\n    {}",
-            pluralize(self.seeds_with_traceback, "run"),
+            pluralize(self.seeds_with_traceback as usize, "run"),
             at_ms / 1_000.0,
             lines.join("\n    ")
         ))
@@ -249,12 +250,8 @@ impl ScenarioSize {
     }
 
     fn describe(&self) -> String {
-        format!("{} and {}", pluralize(self.requests as u64, "request"), pluralize(self.faults as u64, "fault"))
+        format!("{} and {}", pluralize(self.requests, "request"), pluralize(self.faults, "fault"))
     }
-}
-
-fn pluralize(count: u64, noun: &str) -> String {
-    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
 }
 
 /// Quotes `word` for a POSIX shell.

@@ -1,4 +1,4 @@
-//! Formats the values that both the simulator's messages and the views mention.
+//! Formats nodes, memberships and counts, for the simulator's messages and for the crates that use it.
 
 use quorumscope_core::membership::{Membership, MembershipChange};
 use quorumscope_core::protocols::paxos::Ballot;
@@ -9,6 +9,12 @@ use quorumscope_core::types::{NodeId, Term};
 #[must_use]
 pub fn format_error_about(node: NodeId, error: &dyn core::fmt::Display, names: &Names) -> String {
     error.to_string().replacen(&node.to_string(), &names.node(node), 1)
+}
+
+/// Formats a count with a noun that has a regular plural: `1 line`, `2 lines`.
+#[must_use]
+pub fn pluralize(count: usize, noun: &str) -> String {
+    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
 }
 
 /// Formats a Raft term for a sentence: `term 2`.

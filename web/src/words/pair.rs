@@ -4,6 +4,7 @@ use quorumscope_core::record::{ClientOperation, Names, Verdict};
 use quorumscope_core::rules::{Rule, RuleKind};
 use quorumscope_core::types::{ClientId, Time, TimeDelta};
 use quorumscope_lab::scenario::{ProtocolName, Step};
+use quorumscope_lab::text::pluralize;
 use quorumscope_view::ProtocolExt as _;
 
 use super::join_names;
@@ -215,12 +216,9 @@ pub fn format_latency(median: Option<TimeDelta>, requests: u64) -> (String, Stri
     (value, sample_size)
 }
 
-fn pluralize(count: u64, noun: &str) -> String {
-    match count {
-        0 => format!("no {noun}"),
-        1 => format!("1 {noun}"),
-        _ => format!("{count} {noun}s"),
-    }
+/// Like [`pluralize`], but zero is `no node`.
+fn count_or_none(count: usize, noun: &str) -> String {
+    if count == 0 { format!("no {noun}") } else { pluralize(count, noun) }
 }
 
 /// Lists the properties that a run has violated.
@@ -235,10 +233,10 @@ pub fn changes_summary(count: usize, by_protocol: bool, skipped: usize) -> Strin
     let differences = match (count, by_protocol) {
         (0, true) => "Only the protocol differs".into(),
         (0, false) => "The scenarios are the same".into(),
-        (_, true) => format!("Besides the protocol, the scenarios differ in {}", pluralize(count as u64, "place")),
-        (_, false) => format!("The scenarios differ in {}", pluralize(count as u64, "place")),
+        (_, true) => format!("Besides the protocol, the scenarios differ in {}", pluralize(count, "place")),
+        (_, false) => format!("The scenarios differ in {}", pluralize(count, "place")),
     };
-    if skipped > 0 { format!("{differences}; {} skipped", pluralize(skipped as u64, "step")) } else { differences }
+    if skipped > 0 { format!("{differences}; {} skipped", pluralize(skipped, "step")) } else { differences }
 }
 
 /// Heading of the items that only one scenario has.
@@ -254,7 +252,7 @@ fn protocol_name(protocol: ProtocolName) -> &'static str {
 /// The title of a run in a protocol comparison.
 #[must_use]
 pub fn protocol_title(protocol: ProtocolName, nodes: usize) -> String {
-    format!("{}, {}", protocol_name(protocol), pluralize(nodes as u64, "node"))
+    format!("{}, {}", protocol_name(protocol), pluralize(nodes, "node"))
 }
 
 /// The title of a run in a rule comparison.
@@ -273,7 +271,7 @@ pub fn seed_title(seed: u64) -> String {
 #[must_use]
 pub fn steps_title(first: &Step, other_steps: usize, has_steps: bool) -> String {
     let other_steps =
-        if other_steps > 0 { format!(" and {}", pluralize(other_steps as u64, "other step")) } else { String::new() };
+        if other_steps > 0 { format!(" and {}", pluralize(other_steps, "other step")) } else { String::new() };
     format!("{} {}{other_steps}", if has_steps { "With" } else { "Without" }, step_text(first))
 }
 
@@ -312,7 +310,11 @@ pub fn setting_text(table: &str, line: &str) -> String {
 pub fn fault_tolerance(voters: u32, faults: u32, is_byzantine: bool) -> String {
     let kind =
         if is_byzantine { "with crash or Byzantine faults" } else { "with crash faults, but no Byzantine faults" };
-    format!("With {}, it tolerates {} {kind}.", pluralize(voters.into(), "voter"), pluralize(faults.into(), "node"))
+    format!(
+        "With {}, it tolerates {} {kind}.",
+        count_or_none(voters as usize, "voter"),
+        count_or_none(faults as usize, "node")
+    )
 }
 
 /// Error for comparing a protocol with itself.

@@ -3,6 +3,7 @@
 use quorumscope_core::rules::{Rule, RuleKind};
 use quorumscope_lab::check::property;
 use quorumscope_lab::scenario::ProtocolName;
+use quorumscope_lab::text::pluralize;
 use quorumscope_view::ProtocolExt as _;
 
 use super::join_names;
@@ -249,8 +250,4 @@ pub fn found_run_name_and_description(disabled_rules: &[Rule], property: &str) -
 #[must_use]
 pub fn witness_description(rule: Rule, about: &str) -> String {
     format!("With {} off, this happens. {about}", rule.name())
-}
-
-fn pluralize(count: usize, noun: &str) -> String {
-    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
 }

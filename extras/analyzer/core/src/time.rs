@@ -72,11 +72,6 @@ pub fn format_duration(micros: i64) -> String {
     }
 }
 
-/// Formats a count with its pluralized noun: `1 line`, `2 lines`.
-pub(crate) fn pluralize(number: usize, noun: &str) -> String {
-    format!("{number} {noun}{}", if number == 1 { "" } else { "s" })
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;

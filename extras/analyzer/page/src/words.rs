@@ -3,6 +3,7 @@
 use quorumscope_analysis::{
     Analysis, Axis, Cause, Check, Ending, Leadership, MarkKind, Offset, Span, SpanKind, Timestamp, report, time,
 };
+use quorumscope_lab::text::pluralize;
 
 pub const TITLE: &str = "Log analysis";
 pub const LIVE: &str = "Live";
@@ -107,10 +108,6 @@ pub const CHANGED: &str = " (changed)";
 pub const IDLE: &str = "Nothing is in progress.";
 
 const DAY_US: u64 = 86_400_000_000;
-
-fn pluralize(count: usize, noun: &str) -> String {
-    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
-}
 
 pub fn and_more(count: usize) -> String {
     format!("and {count} more")

@@ -2,6 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use quorumscope_lab::text::pluralize;
+
 use super::advice::{advice_for_finding, confirmation_advice, missing_log_advice};
 use super::cluster::{Cluster, UNNAMED_WRITER};
 use super::detail::Detail;
@@ -15,7 +17,7 @@ use super::stamp::SECOND;
 use super::system::System;
 use super::votes::{sort_causes_first, voter_changes};
 use super::{cause, coverage, impairments, leaderless, roles, warnings};
-use crate::time::{format_duration, pluralize};
+use crate::time::format_duration;
 use crate::{
     Analysis, Arrow, Cause, Check, Ending, LaneId, Leadership, Line, LineId, Mark, MarkKind, Span, SpanKind, Timestamp,
     Value,

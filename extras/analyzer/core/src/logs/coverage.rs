@@ -1,11 +1,13 @@
 //! States what the logs cannot show, so that no claim goes beyond them.
 
+use quorumscope_lab::text::pluralize;
+
 use super::cluster::Cluster;
 use super::event::{EventKind, MemberIndex};
 use super::leaderless;
 use super::leaders::LeaderTerm;
 use super::stamp::SECOND;
-use crate::time::{self, pluralize};
+use crate::time;
 use crate::{Analysis, Axis};
 
 /// The maximum length of an excerpt in lines: a few screens.

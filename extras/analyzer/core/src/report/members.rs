@@ -1,8 +1,9 @@
 //! Report sections for stuck or failing members, and for the warnings that no rule interprets.
 
+use quorumscope_lab::text::pluralize;
+
 use super::render::Block;
 use super::{MAX_DETAILS, omission_note, quote_lines};
-use crate::time::pluralize;
 use crate::{Analysis, Cause, Impairment, Level, Warning};
 
 /// The maximum number of impairments, and of warnings, in the summary.

@@ -15,7 +15,9 @@ pub use self::members::{describe_impairment, describe_warning};
 use self::render::Block;
 pub use self::unchanged::stable_leader_notes;
 pub use self::verdict::check_summary;
-use crate::time::{self, pluralize};
+use quorumscope_lab::text::pluralize;
+
+use crate::time;
 use crate::{Analysis, Axis, Cause, Ending, LaneId, LaneKind, Leadership, LineId, MarkKind, Span, SpanKind};
 
 /// The maximum number of rows in a table or list: about one screen.

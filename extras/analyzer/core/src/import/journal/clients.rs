@@ -2,11 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use quorumscope_lab::text::pluralize;
 use quorumscope_maelstrom::journal::{Entry, Event, NodeIndex, Operation as Request, Response};
 
 use crate::import::history::{Action, HistoryEvent, NIL, Operation, Outcome};
 use crate::import::linearizability;
-use crate::time::{self, pluralize};
+use crate::time;
 use crate::{Axis, Check, LaneId, LineId};
 
 use super::coverage::{Coverage, Evaluation, SkipReason};

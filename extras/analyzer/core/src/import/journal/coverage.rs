@@ -1,9 +1,9 @@
 //! States how much each check has compared, or why it could not run.
 
+use quorumscope_lab::text::pluralize;
 use quorumscope_maelstrom::Field;
 
 use crate::Check;
-use crate::time::pluralize;
 
 /// The amount of data that one check has examined in one run.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -1,12 +1,13 @@
 //! Formats a journal's messages and requests for display.
 
+use quorumscope_lab::text::pluralize;
 use quorumscope_maelstrom::FieldMap;
 use quorumscope_maelstrom::journal::{DeliveryStatus, Entry, Event, Fault, Message, NodeIndex, Operation, Response};
 
 use crate::Axis;
 use crate::import::slices::Notation::Json;
 use crate::import::slices::strip_quoting;
-use crate::time::{self, pluralize};
+use crate::time;
 
 use super::body::MessageKind;
 use super::fields::{MessageFields, normalize_name};

@@ -2,12 +2,14 @@
 
 use std::collections::BTreeSet;
 
+use quorumscope_lab::text::pluralize;
+
 use super::Finding;
 use crate::logs::event::{Event, EventKind, Failure, MAX_MERGE_WINDOW, MemberIndex};
 use crate::logs::hints;
 use crate::logs::incident::{CLOCK_TOLERANCE, Incident, MAX_DETECTION_TIME, MAX_SCANNED_EVENTS};
 use crate::logs::stamp::SECOND;
-use crate::time::{format_time_of_day, pluralize};
+use crate::time::format_time_of_day;
 use crate::{Cause, Timestamp};
 
 /// Rule: the leader stepped down because its followers had exited or their disks had stalled.

@@ -3,6 +3,8 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
+use quorumscope_lab::text::pluralize;
+
 use super::{LeaderlessPeriod, MemberFinding, Reason, Significance};
 use crate::Timestamp;
 use crate::logs::cause::MAX_SHUTDOWN_TIME;
@@ -12,7 +14,7 @@ use crate::logs::event::{Event, EventKind, Failure, MemberIndex};
 use crate::logs::incident::{MAX_DETECTION_TIME, MAX_SCANNED_EVENTS};
 use crate::logs::stamp::SECOND;
 use crate::logs::system::System;
-use crate::time::{format_duration, pluralize};
+use crate::time::format_duration;
 
 /// A few failed terms are normal after a split vote.
 const MANY_TERMS: u64 = 10;

@@ -6,6 +6,8 @@ mod short;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use quorumscope_lab::text::pluralize;
+
 use super::FORMATS;
 use super::event::{Event, EventKind, Failure, UNKNOWN_WRITER};
 use super::excerpt::Repairs;
@@ -20,7 +22,6 @@ use super::table::{MatchedLine, Table};
 use super::warnings::summary::SystemGuess;
 use super::warnings::{self, NO_TIME, Origin, line};
 use super::wrapper::{self, ParsedLine, RecordText};
-use crate::time::pluralize;
 use crate::{Analysis, Level, Timestamp};
 
 /// If this many initial lines of a long file need no repair, later lines are repaired only if they fail to parse.

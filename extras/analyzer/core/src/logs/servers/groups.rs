@@ -6,13 +6,14 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
+use quorumscope_lab::text::pluralize;
+
 use super::{MAX_GROUPS, ParserState};
 use crate::import::merge::for_each_line_id;
 use crate::logs::cluster::Cluster;
 use crate::logs::event::{Event, EventKind};
 use crate::logs::incident::{MAX_DETECTION_TIME, MAX_SCANNED_EVENTS};
 use crate::logs::{build, complete};
-use crate::time::pluralize;
 use crate::{Analysis, Cause, LaneId, LineId, Mark, MarkKind, Timestamp};
 
 /// The maximum number of groups that get an analysis. Each needs a copy of the server-wide lines.

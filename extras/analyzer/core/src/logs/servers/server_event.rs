@@ -1,9 +1,11 @@
 //! Server-specific event types, which are used by those servers' own rules.
 
+use quorumscope_lab::text::pluralize;
+
 use crate::MarkKind;
 use crate::logs::event::{Event, Priority};
 use crate::logs::stamp::SECOND;
-use crate::time::{format_duration, pluralize};
+use crate::time::format_duration;
 
 /// A server-specific event type. "The member" is the event's `writer`. Each variant names the other fields that it
 /// sets.

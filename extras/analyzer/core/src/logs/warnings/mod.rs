@@ -14,13 +14,14 @@ use std::collections::{BTreeMap, BTreeSet};
 pub(super) use self::condition::Weight;
 pub(super) use self::template::Template;
 use self::template::Templates;
+use quorumscope_lab::text::pluralize;
+
 use super::build::Quotes;
 use super::cluster::Cluster;
 use super::event::{Event, EventKind, MemberIndex};
 use super::gather::{MAX_QUOTE_BYTES, truncate_with_ellipsis};
 use super::persistence::has_passed;
 use super::stamp::SECOND;
-use crate::time::pluralize;
 use crate::{Analysis, Level, Timestamp, Warning};
 
 /// The maximum number of groups and of bursts, about 15 MB together. Severe lines may use as many groups again.
