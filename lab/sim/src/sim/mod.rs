@@ -24,12 +24,10 @@ mod fault;
 mod healthy_quorum;
 mod hook;
 mod initial_state;
-#[cfg(all(test, not(feature = "one-world")))]
+#[cfg(test)]
 mod invariant_tests;
 mod machine;
 mod network;
-#[cfg(all(test, not(feature = "one-world")))]
-mod one_world_tests;
 mod progress;
 mod protocol;
 mod queue;
@@ -92,15 +90,8 @@ use crate::state::{ClusterState, Liveness, OperationView, Violation};
 
 /// A simulation run. Cloning forks the run; unchanged state is shared between the forks.
 #[derive(Clone)]
-pub struct Simulation(WorldVariant);
-
-/// `Any` runs every protocol through enum dispatch. Raft's steps are so cheap that the dispatch overhead is measurable,
-/// so Raft also has a monomorphized variant.
-#[derive(Clone)]
-enum WorldVariant {
-    #[cfg(not(feature = "one-world"))]
-    Raft(Box<World<crate::protocols::raft::adapter::ProtocolNode>>),
-    Any(Box<World<AnyProtocol>>),
+pub struct Simulation {
+    world: Box<World<AnyProtocol>>,
 }
 
 /// A read-only view of one node, for scenario expectations and checkers.
@@ -140,24 +131,6 @@ fn configure(setup: &Setup) -> Result<(AnyConfig, Option<Signing>), SetupError> 
     Ok((setup.settings.for_protocol(setup.protocol).configure(setup, signers), signing))
 }
 
-/// Evaluates an expression on the `World` of either `WorldVariant` variant.
-macro_rules! world {
-    ($self:ident, $world:ident => $body:expr) => {
-        match &$self.0 {
-            #[cfg(not(feature = "one-world"))]
-            WorldVariant::Raft($world) => $body,
-            WorldVariant::Any($world) => $body,
-        }
-    };
-    (mut $self:ident, $world:ident => $body:expr) => {
-        match &mut $self.0 {
-            #[cfg(not(feature = "one-world"))]
-            WorldVariant::Raft($world) => $body,
-            WorldVariant::Any($world) => $body,
-        }
-    };
-}
-
 impl Simulation {
     /// Creates a run at time 0, with recording on.
     ///
@@ -171,33 +144,17 @@ impl Simulation {
     /// forks would share their state machines.
     pub(crate) fn with_factory(setup: Setup, factory: Option<MachineFactory>) -> Result<Self, SetupError> {
         let (config, signing) = configure(&setup)?;
-        #[cfg(not(feature = "one-world"))]
-        if !setup.has_drivers()
-            && let AnyConfig::Raft(config) = config
-        {
-            return Ok(Self(WorldVariant::Raft(Box::new(World::new(config, setup, signing, factory)))));
-        }
-        Self::from_dispatched_world(World::new(config, setup, signing, factory))
-    }
-
-    fn from_dispatched_world(mut world: World<AnyProtocol>) -> Result<Self, SetupError> {
+        let mut world = World::new(config, setup, signing, factory);
         if world.setup.has_drivers() {
             driver::attach(&mut world)?;
         }
-        Ok(Self(WorldVariant::Any(Box::new(world))))
-    }
-
-    /// Like `new`, but always uses the `WorldVariant::Any` variant, even for Raft.
-    #[cfg(all(test, not(feature = "one-world")))]
-    pub(crate) fn with_enum_dispatch(setup: Setup) -> Result<Self, SetupError> {
-        let (config, signing) = configure(&setup)?;
-        Self::from_dispatched_world(World::new(config, setup, signing, None))
+        Ok(Self { world: Box::new(world) })
     }
 
     /// Replaces the signature verifier of nodes and clients, so that tests can make them accept forgeries.
     #[cfg(test)]
     pub(crate) fn set_verifier(&mut self, verifier: Arc<dyn quorumscope_core::crypto::Verifier>) {
-        if let Some(signing) = world!(mut self, world => world.signing.as_mut()) {
+        if let Some(signing) = self.world.signing.as_mut() {
             signing.set_verifier(verifier);
         }
     }
@@ -209,61 +166,61 @@ impl Simulation {
 
     /// Sets how much is recorded from now on.
     pub fn set_recording_level(&mut self, level: RecordingLevel) {
-        world!(mut self, world => world.set_recording_level(level));
+        self.world.set_recording_level(level);
     }
 
     /// Enables (the default) or disables the checkers. Call this before the first step, because the checkers must see
     /// every event.
     pub fn set_checking(&mut self, is_enabled: bool) {
-        world!(mut self, world => world.is_checking = is_enabled);
+        self.world.is_checking = is_enabled;
     }
 
     /// Returns the current global virtual time.
     #[must_use]
     pub fn now(&self) -> Time {
-        world!(self, world => world.now)
+        self.world.now
     }
 
     /// Returns the setup that the run was created from.
     #[must_use]
     pub fn setup(&self) -> &Setup {
-        world!(self, world => &world.setup)
+        &self.world.setup
     }
 
     /// Returns the time of the next event, or `None` if the queue is empty.
     #[must_use]
     pub fn next_event_at(&self) -> Option<Time> {
-        world!(self, world => world.next_event_at())
+        self.world.next_event_at()
     }
 
     /// Processes one event. Returns false if none is left.
     pub fn step(&mut self) -> bool {
-        world!(mut self, world => world.step())
+        self.world.step()
     }
 
     /// Processes all events before `limit` (exclusive). The clock stays at the time of the last event.
     pub(crate) fn run_events(&mut self, limit: Time) {
-        world!(mut self, world => world.run_events(limit));
+        self.world.run_events(limit);
     }
 
     /// Processes all events up to and including `until`, then advances the clock to `until`.
     pub fn run_until(&mut self, until: Time) {
-        world!(mut self, world => world.run_until(until));
+        self.world.run_until(until);
     }
 
     /// Advances the time to `at`. No event may be due before it, and events at `at` may still be pending.
     pub(crate) fn advance_clock_to(&mut self, at: Time) {
-        world!(mut self, world => world.now = world.now.max(at));
+        self.world.now = self.world.now.max(at);
     }
 
     /// Starts collecting message send and delivery events.
     pub(crate) fn watch_messages(&mut self) {
-        world!(mut self, world => world.message_events = Some(Vec::new()));
+        self.world.message_events = Some(Vec::new());
     }
 
     /// Takes the message events collected since the last call. Empty unless `watch_messages` was called.
     pub(crate) fn take_message_events(&mut self) -> Vec<MessageEvent> {
-        world!(mut self, world => world.message_events.as_mut().map(std::mem::take).unwrap_or_default())
+        self.world.message_events.as_mut().map(std::mem::take).unwrap_or_default()
     }
 
     /// Injects a fault or a request at the current time. The command is recorded and included in the digest.
@@ -271,130 +228,125 @@ impl Simulation {
     /// # Errors
     /// Returns an error if the command is invalid in the current state. The simulation is then unchanged.
     pub fn command(&mut self, command: &Command) -> Result<(), CommandError> {
-        world!(mut self, world => world.command(command))
+        self.world.command(command)
     }
 
     /// Takes the records emitted since the last call.
     pub fn take_records(&mut self) -> Vec<Record> {
-        world!(mut self, world => world.recorder.take())
+        self.world.recorder.take()
     }
 
     /// A digest of all inputs, effects and faults so far.
     #[must_use]
     pub fn digest(&self) -> Digest {
-        world!(self, world => world.digest())
+        self.world.digest()
     }
 
     /// Returns the number of events processed so far.
     #[must_use]
     pub fn events(&self) -> u64 {
-        world!(self, world => world.events)
+        self.world.events
     }
 
     /// A copy of the current state of all nodes, clients and links.
     #[must_use]
     pub fn state(&self) -> ClusterState {
-        world!(self, world => world.state())
+        self.world.state()
     }
 
     /// Returns the property violations found so far.
     #[must_use]
     pub fn violations(&self) -> &[Violation] {
-        world!(self, world => &world.violations)
+        &self.world.violations
     }
 
     /// Returns the reason why the absence of a violation says nothing about `property` at this time, if there is one.
     /// Liveness and recovery are judged outside the simulation, by `explore::ProgressMonitor`.
     #[must_use]
     pub fn why_unchecked(&self, property: &str) -> Option<&'static str> {
-        world!(self, world => world.why_unchecked(property))
+        self.world.why_unchecked(property)
     }
 
     /// Records a violation that a checker outside the simulator has found. No single record is its cause.
     pub(crate) fn report(&mut self, node: Option<NodeId>, property: &str, detail: String) {
-        world!(mut self, world => {
-            let index = node.and_then(|node| world.node_index(node));
-            world.report_violation(index, None, property, detail);
-        });
+        let index = node.and_then(|node| self.world.node_index(node));
+        self.world.report_violation(index, None, property, detail);
     }
 
     /// Returns the run's coverage counters.
     #[must_use]
     pub fn coverage(&self) -> &Coverage {
-        world!(self, world => &world.coverage)
+        &self.world.coverage
     }
 
     /// The clients' history, for the linearizability check.
     #[must_use]
     pub fn history(&self) -> &History {
-        world!(self, world => &world.history)
+        &self.world.history
     }
 
     /// Returns the number of client requests that await a response, including requests to open a session.
     #[must_use]
     pub fn pending_request_count(&self) -> usize {
-        let clients = world!(self, world => world.clients.as_slice());
+        let clients = self.world.clients.as_slice();
         clients.iter().map(|client| client.session.retrying_count()).sum()
     }
 
     /// Whether a request of an honest client awaits a response.
     pub(crate) fn is_honest_client_waiting(&self) -> bool {
-        let clients = world!(self, world => world.clients.as_slice());
+        let clients = self.world.clients.as_slice();
         clients.iter().any(|client| !client.setup.is_byzantine() && client.session.retrying_count() > 0)
     }
 
     /// The clients' recent operations, as the clients see them.
     pub fn operations(&self) -> impl Iterator<Item = &OperationView> {
-        world!(self, world => world.clients.as_slice())
-            .iter()
-            .flat_map(|client| &client.view.operations)
-            .map(Arc::as_ref)
+        self.world.clients.as_slice().iter().flat_map(|client| &client.view.operations).map(Arc::as_ref)
     }
 
     /// Returns the term of each entry that the commit oracle considers committed, by index.
     #[must_use]
     pub fn decided(&self) -> &litemap::LiteMap<LogIndex, Term> {
-        world!(self, world => &world.decided)
+        &self.world.decided
     }
 
     /// Returns the entry that the commit oracle considers committed at `index`, even if no node still holds it.
     #[must_use]
     pub fn decided_entry(&self, index: LogIndex) -> Option<&Entry> {
-        world!(self, world => world.checks.decided_entry(index))
+        self.world.checks.decided_entry(index)
     }
 
     /// The client and the number of the operation in `entry`. A driver proposes operations under its own client ID.
     pub(crate) fn client_request_of(&self, entry: &Entry) -> quorumscope_core::driver::RequestName {
         let name = (entry.client, entry.number);
-        world!(self, world => world.driver_layer().and_then(|layer| layer.client_request_of(name))).unwrap_or(name)
+        self.world.driver_layer().and_then(|layer| layer.client_request_of(name)).unwrap_or(name)
     }
 
     /// Returns the faults that are currently active.
     #[must_use]
     pub fn active_faults(&self) -> ActiveFaults {
-        world!(self, world => world.active_faults())
+        self.world.active_faults()
     }
 
     /// Takes a sample for `check::recovery`. Fails if the present conditions guarantee no progress.
     pub(crate) fn sample_recovery(&mut self) -> Result<Sample, Unchecked> {
-        world!(mut self, world => world.sample_recovery())
+        self.world.sample_recovery()
     }
 
     /// Returns the current voters as known to clients. Returns `None` for crash-tolerant protocols, which keep the
     /// configuration in the log.
     #[must_use]
     pub fn published_voters(&self) -> Option<&[NodeId]> {
-        world!(self, world => world.signing.as_ref().map(|_| world.voters()))
+        self.world.signing.as_ref().map(|_| self.world.voters())
     }
 
     /// Returns a view of `node`, or `None` if the run has no such node.
     #[must_use]
     pub fn node(&self, node: NodeId) -> Option<NodeRef<'_>> {
-        world!(self, world => world.node_ref(node))
+        self.world.node_ref(node)
     }
 
     /// Returns the send record ids of the messages in flight.
     pub fn messages_in_flight(&self) -> impl Iterator<Item = quorumscope_core::types::RecordId> {
-        world!(self, world => world.links.ids()).into_iter()
+        self.world.links.ids().into_iter()
     }
 }

@@ -77,7 +77,7 @@ pub(crate) trait SimProtocol: Attackable {
         false
     }
 
-    /// Extracts a per-node configuration. Only types that are used directly as a `World` parameter implement this.
+    /// Extracts a per-node configuration. Only `AnyProtocol`, the parameter of `World`, implements this.
     fn extract_config(_config: super::AnyConfig) -> Option<Self::Config> {
         None
     }

@@ -10,7 +10,7 @@ use quorumscope_core::types::{LogIndex, NodeId, Term};
 use crate::adversary::Attackable;
 pub(crate) use crate::check::property::RAFT as PROPERTIES;
 use crate::check::{Checks, RaftChecks};
-use crate::sim::{AnyConfig, Coverage, SimProtocol};
+use crate::sim::{Coverage, SimProtocol};
 
 /// A simulated node.
 pub(crate) type ProtocolNode = Raft<Switches>;
@@ -52,10 +52,6 @@ impl SimProtocol for ProtocolNode {
 
     fn count_sent(&self, message: &Message, config: &Self::Config, coverage: &mut Coverage) {
         count_message(coverage, message, self.log(), config);
-    }
-
-    fn extract_config(config: AnyConfig) -> Option<Self::Config> {
-        if let AnyConfig::Raft(config) = config { Some(config) } else { None }
     }
 
     fn initial_hard_state(current_term: Term, voted_for: Option<NodeId>) -> Option<HardState> {

@@ -4,7 +4,6 @@ use quorumscope_core::record::Verdict;
 use quorumscope_core::types::{NodeId, Time};
 
 use crate::scenario::{ProtocolName, Run, Scenario};
-use crate::sim::WorldVariant;
 
 fn parse_scenario(protocol: ProtocolName, extra_toml: &str) -> Scenario {
     let nodes = if protocol.is_bft() { 4 } else { 3 };
@@ -30,7 +29,7 @@ fn verdicts(run: &Run) -> Vec<Verdict> {
 }
 
 fn is_ready(run: &Run, index: usize) -> bool {
-    matches!(&run.simulation().0, WorldVariant::Any(world) if world.driver_layer().unwrap().is_ready(index))
+    run.simulation().world.driver_layer().unwrap().is_ready(index)
 }
 
 #[test]
