@@ -1,4 +1,5 @@
-//! Replicates your own state machine under Raft, Multi-Paxos, PBFT, HotStuff or a hybrid of Raft and PBFT.
+//! Replicates your own state machine under Raft, Multi-Paxos, PBFT, HotStuff or a hybrid, which runs a Byzantine
+//! protocol of two rounds through the leader and switches to PBFT under attack.
 //!
 //! Implement [`StateMachine`], start a [`Node`] on each machine, and call [`propose`](Handle::propose) on any of them.
 //! The node supplies the log and the snapshots on disk, mutual TLS between peers, and exactly-once retries. The state
@@ -94,10 +95,8 @@ pub use {
     runtime::observed::{Counters, LATENCY_BOUNDS_US},
     runtime::{NodeError, StopReason},
     setup::backup::application::Backup,
-    setup::config::library::{Config, Member, Relay},
-    setup::config::{ConfigError, ProtocolKind},
-    setup::keys::library::ClusterPlan,
-    setup::keys::{Authority, KeysError, SecretKey},
+    setup::config::{Config, ConfigError, Member, ProtocolKind, Relay},
+    setup::keys::{Authority, ClusterPlan, KeysError, SecretKey},
     setup::tls::Credentials,
     storage::store::StoreError,
 };

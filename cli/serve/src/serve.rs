@@ -20,7 +20,7 @@ use quorumscope_core::types::{NodeId, TimeDelta};
 use quorumscope_relay::{
     PEER_PATH, Page, PresenterChannels, Relay, RelayError, RoomSettings, Settings, Switch, SwitchSettings, Tokens,
 };
-use quorumscope_server::config::{ConfigError, NodeConfig, ProtocolKind, library};
+use quorumscope_server::config::{self, ConfigError, NodeConfig, ProtocolKind};
 use quorumscope_server::{Daemon, EntropyError, Host, HostError, HostSettings, Presenter, ROOM, Tabs, random_token};
 
 use crate::number::integer;
@@ -359,7 +359,7 @@ pub fn read_token(file: &Path) -> Result<String, String> {
 
 fn load_watched_config(file: &Path) -> Result<NodeConfig, ServeError> {
     match NodeConfig::load(file) {
-        Err(_) if library::Config::load(file).is_ok() => Err(ServeError::Input(format!(
+        Err(_) if config::Config::load(file).is_ok() => Err(ServeError::Input(format!(
             "{} configures an application's node; pass its relay's token with --watch-token-file instead",
             file.display()
         ))),
@@ -368,7 +368,7 @@ fn load_watched_config(file: &Path) -> Result<NodeConfig, ServeError> {
 }
 
 fn read_node_token(config: &NodeConfig) -> Result<String, ServeError> {
-    let file = config.relay.token_file.as_ref().ok_or(ServeError::NoRelay)?;
+    let file = config.server.relay.token_file.as_ref().ok_or(ServeError::NoRelay)?;
     read_token(file).map_err(ServeError::Input)
 }
 

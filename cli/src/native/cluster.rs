@@ -243,7 +243,7 @@ impl Processes {
             };
             let (role, zone) = if regions.is_gateway(member.id) { ("gateway", "") } else { (role, &*zone) };
             let node = member.id;
-            let api = &member.api;
+            let api = member.api.as_deref().unwrap_or_default();
             let pid = child.id();
             print_line(&format!("{node}  {api}  {role:8}{region}{zone}  pid {pid}  log {}", log.display()));
         }
@@ -312,7 +312,7 @@ impl Process {
     }
 
     async fn wait_until_listening(&mut self) -> Result<(), Failure> {
-        while TcpStream::connect(self.config.node.listen_api).await.is_err() {
+        while TcpStream::connect(self.config.server.listen_api).await.is_err() {
             if let Some(message) = self.exit_message() {
                 return Err(Failure::environment(message));
             }
@@ -336,7 +336,7 @@ impl Process {
 /// Waits until each node is ready or stops responding.
 async fn await_ready(processes: impl Iterator<Item = &Process>) {
     for process in processes {
-        let url = format!("http://{}", process.config.node.listen_api);
+        let url = format!("http://{}", process.config.server.listen_api);
         let Ok(mut connection) = Connection::open(&url, None).await else { continue };
         while let Ok(response) =
             connection.send(Request::get("/ready"), Default::default(), MAX_READY_RESPONSE_BYTES).await
@@ -350,7 +350,7 @@ async fn await_ready(processes: impl Iterator<Item = &Process>) {
 /// Loads a node's configuration and checks that its ports are free.
 fn load_and_check_ports(file: &Path) -> Result<NodeConfig, Failure> {
     let config = NodeConfig::load(file).map_err(|error| Failure::input(error.to_string()))?;
-    for address in [config.node.listen_api, config.node.listen_peer] {
+    for address in [config.server.listen_api, config.node.listen_peer] {
         std::net::TcpListener::bind(address).map_err(|error| {
             let remedy = "stop the process that uses it, or choose a new --dir and another --port";
             Failure::environment(format!("{} cannot listen on {address}: {error}; {remedy}", config.node.id))

@@ -7,7 +7,7 @@ use std::time::Duration;
 use quorumscope_core::types::NodeId;
 use quorumscope_server::backup::groups::GroupsBackup;
 use quorumscope_server::backup::{self, TrustAnchor, VerifiedBackup};
-use quorumscope_server::config::{Capacity, NodeConfig, ProtocolKind, Regions, parse_duration};
+use quorumscope_server::config::{Capacity, Config, NodeConfig, ProtocolKind, Regions, parse_duration};
 use quorumscope_server::keys::{self, ClusterPlan, KeysError};
 use quorumscope_server::token::Operation;
 use quorumscope_server::{ClusterKind, advice};
@@ -151,7 +151,7 @@ impl ClusterOptions {
         let observers = self.observers.unwrap_or(0);
         let latency = self.latency;
         let protocol = self.protocol.unwrap_or_default();
-        let port = self.port.unwrap_or(ClusterPlan::default().port);
+        let port = self.port.unwrap_or(keys::DEFAULT_SERVER_PORT);
         // Four nodes is the smallest cluster that tolerates one Byzantine node.
         let nodes = self.nodes.unwrap_or(if protocol.is_byzantine() { 4 } else { 3 });
         let cpu_milli = self.cpu_milli.unwrap_or(DEFAULT_CPU_MILLI);
@@ -253,8 +253,8 @@ pub fn generate(dir: &Path, plan: &ClusterPlan) -> Result<Vec<PathBuf>, Failure>
 
 /// Returns instructions for adding the node configured in `file` to the cluster.
 fn next_steps(dir: &Path, file: &Path) -> Result<String, Failure> {
-    let NodeConfig { cluster, node, .. } =
-        NodeConfig::load_with(file, []).map_err(|error| Failure::input(error.to_string()))?;
+    let config = NodeConfig::load_with(file, []).map_err(|error| Failure::input(error.to_string()))?;
+    let Config { cluster, node, .. } = &*config;
     let node_dir = file.parent().unwrap_or(file).display();
     let client = keys::client_file(dir, &cluster.regions, node.id);
     let format_command = |command: &String| format!("  quorumscope {command} --client {}\n", client.display());

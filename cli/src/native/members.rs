@@ -209,9 +209,10 @@ fn join_federation(options: &JoinOptions) -> Result<Output, Failure> {
     let request =
         json!({ "application": read_invitation(&options.invitation)?.join_request(member, capacity, permissions) });
 
-    let other_endpoints = cluster.members.iter().filter(|member| member.id != node).map(|member| member.api.clone());
+    let other_endpoints =
+        cluster.members.iter().filter(|member| member.id != node).filter_map(|member| member.api.clone());
     let endpoints = if options.bootstrap.is_empty() { other_endpoints.collect() } else { options.bootstrap.clone() };
-    let bootstrap = ClientConfig { endpoints, ca: Some(config.federation.tls.ca.clone()), ..ClientConfig::default() };
+    let bootstrap = ClientConfig { endpoints, ca: Some(config.server.tls.ca.clone()), ..ClientConfig::default() };
     kv::with_client(&bootstrap, options.timeout, async |mut client| {
         Ok(client.request(Method::POST, "/federation/join", request.to_string()).await?)
     })?;

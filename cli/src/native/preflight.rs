@@ -11,7 +11,7 @@ use crate::failure::Failure;
 
 /// Checks that the plan's ports are free. A cluster's ports are fixed once its directory is created.
 pub fn check_ports(plan: &ClusterPlan) -> Result<(), Failure> {
-    for port in plan.ports() {
+    for port in plan.server_ports() {
         TcpListener::bind(("127.0.0.1", port)).map_err(|error| {
             let remedy = "stop the process that uses it, or choose another --port";
             Failure::environment(format!("the cluster cannot listen on port {port}: {error}; {remedy}"))
@@ -33,7 +33,7 @@ pub fn check_options(requested: &ClusterOptions, dir: &Path, files: &[PathBuf]) 
     let founders = Vec::from_iter(founders.into_iter().step_by(regions.0.len().max(1)));
 
     let count_with_role = |role| founders.iter().filter(|member| member.role == role).count();
-    let base_port = u32::from(config.node.listen_api.port()).checked_sub(config.node.id.0);
+    let base_port = u32::from(config.server.listen_api.port()).checked_sub(config.node.id.0);
     let mut zones = requested.zones.iter().cycle().zip(&founders);
     let option_matches = [
         ("--nodes", requested.nodes.is_none_or(|nodes| usize::from(nodes) == count_with_role(InitialRole::Voter))),
@@ -42,7 +42,7 @@ pub fn check_options(requested: &ClusterOptions, dir: &Path, files: &[PathBuf]) 
             requested.observers.is_none_or(|nodes| usize::from(nodes) == count_with_role(InitialRole::Observer)),
         ),
         ("--zones", zones.all(|(zone, member)| member.zone.as_ref() == Some(zone))),
-        ("--latency", requested.latency.is_none() || requested.latency == config.node.emulated_latency),
+        ("--latency", requested.latency.is_none() || requested.latency == config.server.emulated_latency),
         ("--protocol", requested.protocol.is_none_or(|protocol| protocol == cluster.protocol)),
         ("--port", requested.port.is_none_or(|base| Some(base.into()) == base_port)),
         ("--signed-writes-only", !requested.signed_writes_only || cluster.signed_writes_only),

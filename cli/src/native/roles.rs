@@ -32,8 +32,8 @@ pub fn non_member_role(status: &Value) -> &'static str {
 
 /// The role of a running node. Waits until a node of its own cluster or region has caught up.
 pub async fn query_current_role(config: &NodeConfig) -> Option<&'static str> {
-    let endpoints = config.cluster.members.iter().map(|member| member.api.clone()).collect();
-    let target = ClientConfig { endpoints, ca: Some(config.federation.tls.ca.clone()), ..ClientConfig::default() };
+    let endpoints = config.cluster.members.iter().filter_map(|member| member.api.clone()).collect();
+    let target = ClientConfig { endpoints, ca: Some(config.server.tls.ca.clone()), ..ClientConfig::default() };
     let client = Client::new(&target, Duration::MAX).ok()?;
     let local_member = config.cluster.member(config.node.id)?;
     loop {
@@ -44,7 +44,7 @@ pub async fn query_current_role(config: &NodeConfig) -> Option<&'static str> {
             }
             return match member_role(&status, &local_member.id.to_string().into()) {
                 None if config.cluster.agents.is_some() => Some(InitialRole::Observer.name()),
-                None => client.status_of(&local_member.api).await.ok().as_ref().map(non_member_role),
+                None => client.status_of(local_member.api.as_ref()?).await.ok().as_ref().map(non_member_role),
                 role => role,
             };
         }

@@ -15,7 +15,7 @@ fn kv_and_admin_output_and_exit_codes() {
     let dir = test_dir("clients");
     let files = keys::generate(&dir, &ClusterPlan { nodes: 1, ..ClusterPlan::default() }).unwrap();
     let mut config = NodeConfig::load_with(&files[0], []).unwrap();
-    config.node.listen_api.set_port(0);
+    config.server.listen_api.set_port(0);
     config.node.listen_peer.set_port(0);
     config.node.segment_bytes = Some(1 << 20);
     config.consensus.request_timeout = Some(Duration::from_secs(60));

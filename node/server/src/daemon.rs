@@ -135,14 +135,14 @@ pub async fn wait_for_failure(node: &Handle, api: &mut JoinSet<String>) -> Strin
 /// Creates the queue from the replicas to the span exporter. Replicas create no spans unless there is a collector.
 pub fn span_queue(config: &NodeConfig) -> (Option<Tracing>, mpsc::Receiver<TraceSpan>) {
     let (sender, receiver) = mpsc::channel(SPAN_QUEUE_CAPACITY);
-    let one_in = config.telemetry.sample_one_in.unwrap_or(SAMPLE_ONE_IN).max(1);
-    let tracing = if config.telemetry.otlp_endpoint.is_some() { Some((sender, one_in)) } else { None };
+    let one_in = config.server.telemetry.sample_one_in.unwrap_or(SAMPLE_ONE_IN).max(1);
+    let tracing = if config.server.telemetry.otlp_endpoint.is_some() { Some((sender, one_in)) } else { None };
     (tracing, receiver)
 }
 
 /// Binds the API address. The default backlog is too small for a thousand clients connecting at once.
 pub fn listen(config: &NodeConfig) -> Result<(TcpListener, SocketAddr), NodeError> {
-    let address = config.node.listen_api;
+    let address = config.server.listen_api;
     let bind = || {
         let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
         socket.set_reuseaddr(true)?;

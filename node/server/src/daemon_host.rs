@@ -99,7 +99,7 @@ impl DaemonHost {
     ) -> Result<Self, ClientError> {
         let first = daemons.first().ok_or_else(|| ClientError::Config("the cluster has no nodes".into()))?;
         let members = daemons.iter().flat_map(|daemon| &daemon.cluster.members);
-        let endpoints: BTreeMap<_, _> = members.map(|member| (member.id, member.api.clone())).collect();
+        let endpoints: BTreeMap<_, _> = members.filter_map(|member| Some((member.id, member.api.clone()?))).collect();
         // The file does not list nodes that were added later.
         let client = &ClientConfig { endpoints: endpoints.values().cloned().collect(), ..client.clone() };
 

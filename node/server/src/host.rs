@@ -138,7 +138,7 @@ impl Host {
         let config = quorumscope_node::runtime::settings::raft_timing(&daemon.replica());
         let stored = StoredCluster { id: cluster.id, secret: random_secret()?, stores: Vec::new() };
         let mut host_loop = HostLoop::with_cluster(HostSettings { config, ..settings }, cluster, stored)?;
-        let keys = daemon.cluster.members.iter().map(|member| (member.id, member.key));
+        let keys = daemon.cluster.members.iter().filter_map(|member| Some((member.id, member.key?)));
         let presenter = host_loop.admit_tabs(tabs, Some(keys.collect()))?;
         Ok((Self::spawn(host_loop)?, presenter))
     }

@@ -33,10 +33,10 @@ pub(crate) fn connect(relay: &str, room: Room, key: Key, link: ReplicaLink) -> R
 
 /// Connects to the room for browser tabs, if `relay.tabs_host` is configured.
 pub(crate) fn connect_if_configured(config: &NodeConfig) -> Result<Option<Box<dyn TabRoom>>, NodeError> {
-    let (Some(host), Some(relay)) = (&config.relay.tabs_host, settings::relay(&config.replica())?) else {
+    let (Some(host), Some(relay)) = (&config.server.relay.tabs_host, settings::relay(&config.replica())?) else {
         return Ok(None);
     };
-    let url = config.relay.tabs_url.as_ref().unwrap_or(&relay.url);
+    let url = config.server.relay.tabs_url.as_ref().unwrap_or(&relay.url);
     let room = Room::new(&relay.hello.token, host);
     let connection = connect(url, room, Key::new(config.secret()), ReplicaLink::default())?;
     Ok(Some(connection))

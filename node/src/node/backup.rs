@@ -23,8 +23,8 @@ use crate::os::lock;
 use crate::runtime::machine_thread::{CallError, MachineLock};
 use crate::runtime::{NodeError, StateCopy, offline};
 use crate::setup::backup::application::{Backup, BackupWriter, Header, OpenBackup};
+use crate::setup::config::Config;
 use crate::setup::config::ReplicaConfig;
-use crate::setup::config::library::Config;
 
 /// How long after the request timeout a backup still waits for the state machine, which may serialize a large state.
 const FREEZE_TIMEOUT: Duration = Duration::from_secs(300);

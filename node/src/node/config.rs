@@ -2,8 +2,7 @@
 
 #[doc(inline)]
 pub use {
-    crate::setup::config::library::{Cluster, Local},
-    crate::setup::config::{Consensus, InitialRole},
+    crate::setup::config::{Cluster, Consensus, InitialRole, Local},
     quorumscope_core::crypto::PublicKey,
     quorumscope_core::protocols::raft::Profile,
 };

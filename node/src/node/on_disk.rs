@@ -14,8 +14,8 @@ use quorumscope_core::types::{Digest, LogIndex, Term};
 use crate::runtime::exports::OnDiskOptions;
 use crate::runtime::{Machine, NodeError, offline};
 use crate::setup::backup::application::{Backup, BackupWriter, Header};
+use crate::setup::config::Config;
 use crate::setup::config::ReplicaConfig;
-use crate::setup::config::library::Config;
 use crate::storage::disk::{StateDirs, holds_store};
 use crate::storage::store::StoreError;
 

@@ -22,9 +22,9 @@ use crate::runtime::NodeError;
 use crate::runtime::hooks::NoHooks;
 use crate::setup::backup::application::Backup;
 use crate::setup::config::ProtocolKind;
-use crate::setup::config::library::{Config, Member};
+use crate::setup::config::{Config, Member};
 use crate::setup::keys::Authority;
-use crate::setup::keys::library::check_size;
+use crate::setup::keys::{Program, check_size};
 
 /// Small segments keep the temporary directory small.
 const SEGMENT_BYTES: u64 = 1 << 20;
@@ -253,7 +253,7 @@ impl Deployment {
     fn new(protocol: ProtocolKind, nodes: u16) -> Result<Self, NodeError> {
         let dir =
             TempDir::with_prefix("quorumscope-").map_err(|error| directory_error(&std::env::temp_dir(), &error))?;
-        check_size(nodes, 0).map_err(NodeError::input)?;
+        check_size(Program::Application, nodes, nodes.into()).map_err(NodeError::input)?;
         let authority = Authority::generate().map_err(NodeError::input)?;
         let mut deployment =
             Self { protocol, authority, members: Vec::new(), configs: Vec::new(), listeners: Vec::new(), dir };

@@ -254,8 +254,9 @@ pub fn disk(config: &ReplicaConfig) -> DiskSettings {
 pub fn relay(config: &ReplicaConfig) -> Result<Option<RelayAddress>, NodeError> {
     let (url, token) = if let Some(relay) = &config.relay {
         (relay.url.clone(), relay.token.clone())
-    } else if let Some(url) = &config.server_relay.url
-        && let Some(file) = &config.server_relay.token_file
+    } else if let Some(server) = &config.server
+        && let Some(url) = &server.relay.url
+        && let Some(file) = &server.relay.token_file
     {
         let read_error = |error| NodeError::Input(format!("{}: {error}; check `relay.token_file`", file.display()));
         (url.clone(), std::fs::read_to_string(file).map_err(read_error)?.trim().into())

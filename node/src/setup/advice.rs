@@ -93,7 +93,7 @@ mod tests {
 
     fn generate_cluster(plan: &ClusterPlan) -> Cluster {
         let dir = tempfile::tempdir().unwrap();
-        NodeConfig::load_with(&keys::generate(dir.path(), plan).unwrap()[0], []).unwrap().cluster
+        NodeConfig::load_with(&keys::generate(dir.path(), plan).unwrap()[0], []).unwrap().cluster.clone()
     }
 
     #[test]

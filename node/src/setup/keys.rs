@@ -1,69 +1,42 @@
 //! Generates a cluster's keys, certificates, tokens and configuration files.
 //!
-//! [`generate`] populates a directory. Each subdirectory `nK` contains everything that one machine needs. The rest
-//! stays with the operator: `ca.key` signs node certificates ([`add_node`]), `token.key` signs client tokens
-//! ([`issue_token`]), and `cluster.toml` records every node ID issued so far, so that none is reused. `library`
-//! generates the smaller set of files that an application's cluster needs.
+//! [`generate`] populates a directory for servers, and [`Config::generate`] for an application. Each subdirectory `nK`
+//! contains everything that one machine needs. The rest stays with the operator: `ca.key` signs node certificates
+//! ([`add_node`]), and `cluster.toml` records every node ID issued so far, so that none is reused. `clients` adds the
+//! files for the servers' REST API.
 
 mod authority;
+mod clients;
 mod files;
-pub mod library;
+mod plan;
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use quorumscope_core::crypto::PublicKey;
 use quorumscope_core::types::NodeId;
-use tokio_rustls::rustls::pki_types::ServerName;
 
 use crate::os::entropy::EntropyError;
 use crate::setup::config::{
-    Capacity, Cluster, ConfigError, InitialRole, MAX_LATENCY, MAX_ZONE_BYTES, Member, ProtocolKind, Regions,
-    is_loopback, split_address,
+    self, Cluster, Config, ConfigError, InitialRole, Member, Regions, is_loopback, split_address,
 };
-use crate::setup::credential::{Credential, MAX_CERTIFICATE_BYTES};
 pub use crate::setup::secret::{KeyFileError, SecretKey, verify};
-use crate::setup::token::{Capability, MAX_TOKEN_BYTES, Operation};
 pub use authority::Authority;
+pub use clients::{client_file, issue_credential, issue_token};
 use files::Files;
+pub(crate) use plan::check_size;
+pub use plan::{ClusterPlan, DEFAULT_SERVER_PORT};
 
-/// Node K serves REST on the base port + K, and peers on that port plus this offset. Also limits a new cluster's size.
-const PEER_PORT_OFFSET: u16 = 100;
-
-/// How long `admin.token` and `admin.credential` are valid.
-const ADMIN_LIFETIME: Duration = Duration::from_secs(365 * 86_400);
-
-/// A description of the cluster for [`generate`] to create.
-#[derive(Clone, Debug)]
-pub struct ClusterPlan {
-    /// The number of voters, per region if there are regions. They get the first IDs after the gateways.
-    pub nodes: u16,
-    /// The number of observers, in addition to the voters.
-    pub observers: u16,
-    /// The zones, assigned to nodes round-robin.
-    pub zones: Vec<String>,
-    /// The consensus protocol.
-    pub protocol: ProtocolKind,
-    /// Node K serves REST on `port + K` and peers on `port + 100 + K`.
-    pub port: u16,
-    /// One host for all nodes, one for each region, or one for each node.
-    pub hosts: Vec<String>,
-    /// The emulated one-way delay between regions, or else between zones.
-    pub latency: Option<Duration>,
-    /// The [name](crate::setup::backup::name) of the backup to restore the cluster from, if any.
-    pub backup: Option<String>,
-    /// The resources that each node offers to agents, if the cluster is a federation.
-    pub agents: Option<Capacity>,
-    /// The number of groups for sharded keys, if the cluster is sharded.
-    pub shards: Option<u16>,
-    /// The federation's regions, if any.
-    pub regions: Regions,
-    /// Whether a Byzantine cluster rejects writes that no verifying client has signed.
-    pub signed_writes_only: bool,
+/// The program that runs a cluster's nodes.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Program {
+    /// An application, which uses this crate as a library.
+    Application,
+    /// `quorumscope node`, which also serves a REST API.
+    Server,
 }
 
 /// An error generating or reading a cluster's files.
@@ -104,103 +77,39 @@ impl KeysError {
     }
 }
 
-impl Default for ClusterPlan {
-    /// Three Raft voters on the loopback address, from port 7100.
-    fn default() -> Self {
-        Self {
-            nodes: 3,
-            observers: 0,
-            zones: Vec::new(),
-            protocol: ProtocolKind::Raft,
-            port: 7100,
-            hosts: vec!["127.0.0.1".into()],
-            latency: None,
-            backup: None,
-            agents: None,
-            shards: None,
-            regions: Regions::default(),
-            signed_writes_only: false,
-        }
+impl Config {
+    /// Creates a new cluster's keys, certificates and configuration files in `dir`, and returns each node's
+    /// configuration.
+    ///
+    /// The subdirectory `nK` has everything that node K needs. Keep `ca.key`, the key of the [`Authority`], away from
+    /// the nodes.
+    ///
+    /// # Errors
+    /// Fails if the plan is invalid, or if a file already exists or cannot be written. No file is changed in that case.
+    pub fn generate(dir: impl AsRef<Path>, plan: &ClusterPlan) -> Result<Vec<Self>, KeysError> {
+        let paths = write_cluster(dir.as_ref(), plan, Program::Application, SecretKey::generate)?;
+        paths.iter().map(|path| Ok(Self::load_with(path, [])?)).collect()
+    }
+
+    /// Creates the files of one more node in a directory from [`Self::generate`], and returns its configuration.
+    ///
+    /// `host` is the name or address that peers connect to. It may be omitted if all nodes share one host. The node gets
+    /// the next ID and the next port.
+    ///
+    /// # Errors
+    /// Fails if `dir` holds no cluster, the host is invalid, or a file cannot be written.
+    pub fn add_node(dir: impl AsRef<Path>, host: Option<&str>) -> Result<Self, KeysError> {
+        let dir = dir.as_ref();
+        let cluster = Cluster::load(&dir.join("cluster.toml"))?;
+        let has_api = cluster.members.iter().any(|member| member.api.is_some());
+        let program = if has_api { Program::Server } else { Program::Application };
+        let path = write_joining_node(dir, cluster, program, host, None, None)?;
+        Ok(Self::load_with(path, [])?)
     }
 }
 
-impl ClusterPlan {
-    /// The zone and role of each node, in ID order. A gateway's zone is its region.
-    fn placements(&self) -> Vec<(Option<String>, InitialRole)> {
-        let regions = &self.regions.0;
-        let mut placements: Vec<_> = regions.iter().map(|region| (Some(region.clone()), InitialRole::Voter)).collect();
-
-        let voters = std::iter::repeat_n(InitialRole::Voter, self.nodes.into());
-        let observers = std::iter::repeat_n(InitialRole::Observer, self.observers.into());
-        let mut zones = self.zones.iter().cycle();
-        for role in voters.chain(observers) {
-            // Each region gets one node with this zone and role.
-            let zone = zones.next();
-            for _ in 0..regions.len().max(1) {
-                placements.push((zone.cloned(), role));
-            }
-        }
-        placements
-    }
-
-    /// The ports on which the nodes listen.
-    #[must_use]
-    pub fn ports(&self) -> Vec<u16> {
-        let offsets =
-            (1..PEER_PORT_OFFSET).take(self.placements().len()).flat_map(|node| [node, node + PEER_PORT_OFFSET]);
-        offsets.filter_map(|offset| self.port.checked_add(offset)).collect()
-    }
-
-    /// Returns a warning if the cluster tolerates no faults. A single Raft or Paxos node is assumed to be intentional.
-    #[must_use]
-    pub fn warning(&self) -> Option<String> {
-        let Self { nodes, protocol, .. } = self;
-        let minimum = if protocol.is_byzantine() { 4 } else { 3 };
-        let is_intentional = *nodes == 1 && !protocol.is_byzantine();
-        if *nodes >= minimum || is_intentional {
-            return None;
-        }
-        Some(format!("{protocol} with --nodes {nodes} tolerates no fault; it needs --nodes {minimum} to tolerate one"))
-    }
-
-    fn check(&self) -> Result<(), KeysError> {
-        let has_no_observers_or_agents = self.agents.is_none() && self.observers == 0;
-        crate::setup::config::check_shards(self.shards, self.protocol, has_no_observers_or_agents)
-            .map_err(KeysError::Input)?;
-        self.regions.check(self.agents.is_some()).map_err(KeysError::Input)?;
-
-        let node_count = self.placements().len();
-        let region_count = self.regions.0.len();
-        let is_valid_zone = |zone: &String| {
-            (1..=MAX_ZONE_BYTES).contains(&zone.len()) && zone.bytes().all(|byte| byte.is_ascii_graphic())
-        };
-        let problem = if self.nodes == 0 || node_count >= usize::from(PEER_PORT_OFFSET) {
-            "a cluster needs at least 1 voter and can have at most 99 nodes; change --nodes or --observers".into()
-        } else if ![1, region_count.max(1), node_count].contains(&self.hosts.len()) {
-            format!(
-                "got {} hosts for {node_count} nodes; specify one host for all nodes, or one per node",
-                self.hosts.len()
-            )
-        } else if !self.zones.iter().all(is_valid_zone) {
-            format!("a zone name must be 1 to {MAX_ZONE_BYTES} ASCII characters without spaces, as in --zones a,b,c")
-        } else if self.agents.is_some() && self.protocol != ProtocolKind::Raft {
-            "a federation requires raft; omit --protocol".into()
-        } else if self.observers > 0 && self.protocol.is_byzantine() {
-            format!("{} sends nothing to observers; omit --observers", self.protocol)
-        } else if self.signed_writes_only && !self.protocol.is_byzantine() {
-            "--signed-writes-only needs --protocol pbft, hotstuff or hybrid".into()
-        } else if self.latency.is_some() && self.zones.len().max(region_count) < 2 {
-            "latency applies between zones; add --zones a,b,c".into()
-        } else if self.latency.is_some_and(|latency| latency > MAX_LATENCY) {
-            "the latency is too long; the maximum is 1s".into()
-        } else {
-            return Ok(());
-        };
-        Err(KeysError::Input(problem))
-    }
-}
-
-/// Writes a new cluster's files into `dir` and returns the path of each `node.toml`. Does not format data directories.
+/// Writes the files of a new cluster of servers into `dir` and returns the path of each `node.toml`. Does not format
+/// data directories.
 ///
 /// # Errors
 /// Fails if the plan is invalid, or if a file already exists or cannot be written. No files are changed in that case.
@@ -215,76 +124,12 @@ pub fn generate(dir: &Path, plan: &ClusterPlan) -> Result<Vec<PathBuf>, KeysErro
 pub fn generate_with(
     dir: &Path,
     plan: &ClusterPlan,
-    mut next_key: impl FnMut() -> Result<SecretKey, EntropyError>,
+    next_key: impl FnMut() -> Result<SecretKey, EntropyError>,
 ) -> Result<Vec<PathBuf>, KeysError> {
-    plan.check()?;
-    let authority = Authority::from_key(next_key()?);
-    let id = authority.cluster_id();
-    let name = match dir.file_name() {
-        Some(name) => name.to_string_lossy().replace(char::is_control, ""),
-        None => "quorumscope".into(),
-    };
-    let ca_key = authority.key();
-    let mut cluster = Cluster {
-        id,
-        name,
-        protocol: plan.protocol,
-        client_authority: if plan.protocol.is_byzantine() { Some(ca_key.public()) } else { None },
-        signed_writes_only: plan.signed_writes_only,
-        backup: plan.backup.clone(),
-        restored_us: if plan.backup.is_some() { Some(crate::os::clock::unix_now_us()) } else { None },
-        agents: plan.agents,
-        shards: plan.shards,
-        regions: plan.regions.clone(),
-        members: Vec::new(),
-        remote_members: Vec::new(),
-    };
-
-    let uses_tls = !plan.hosts.iter().all(|host| is_loopback(host));
-    let mut keys = Vec::new();
-    for (index, (zone, role)) in plan.placements().into_iter().enumerate() {
-        let node = NodeId(index as u32 + 1);
-        let host = &plan.hosts[index % plan.hosts.len()];
-        let key = next_key()?;
-        let member = new_voter(node, host, plan.port, uses_tls, key.public())?;
-        cluster.members.push(Member { zone, role, ..member });
-        keys.push(key);
-    }
-
-    let token_key = next_key()?;
-    let ca = authority.certificate()?;
-    let admin = new_capability(id, "admin", &Operation::ALL, &[String::new()], ADMIN_LIFETIME);
-    let mut files = Files::default();
-    files.add_key(dir.join("ca.key"), ca_key);
-    files.add_public(dir.join("ca.crt"), ca.clone());
-    files.add_key(dir.join("token.key"), &token_key);
-    files.add_secret(dir.join("admin.token"), admin.sign(&token_key) + "\n");
-    if cluster.client_authority.is_some() {
-        let credential = Credential::issue(next_key()?, admin, ca_key);
-        files.add_secret(dir.join("admin.credential"), credential.to_text() + "\n");
-    }
-
-    // The gateways and the first node of each region cover all federations.
-    let mut clients = BTreeMap::new();
-    for member in cluster.members.iter().take((2 * plan.regions.0.len()).max(1)) {
-        clients.insert(client_file(dir, &plan.regions, member.id), member.id);
-    }
-    for (path, node) in clients {
-        files.add_public(path, files::render_client(&cluster.view_from(node)));
-    }
-
-    let inputs =
-        NodeDirInputs { dir, cluster: &cluster, authority, ca, token_key: token_key.public(), latency: plan.latency };
-    let mut paths = Vec::new();
-    for (member, key) in cluster.members.iter().zip(&keys) {
-        paths.push(inputs.add_node_dir(member, key, &mut files)?);
-    }
-    files.add_public(dir.join("cluster.toml"), files::render_cluster(&cluster));
-    files.create()?;
-    Ok(paths)
+    write_cluster(dir, plan, Program::Server, next_key)
 }
 
-/// Writes the directory of a new node with the next ID and the role `joining`. Returns the path of its `node.toml`.
+/// Writes the directory of a new server with the next ID and the role `joining`. Returns the path of its `node.toml`.
 ///
 /// `host` may be omitted if all members share one host. Other nodes' files are unchanged, and the new endpoint is added
 /// to `client.toml`. A federation with regions requires `region`, and the node gets that region's next ID.
@@ -297,12 +142,83 @@ pub fn add_node(
     zone: Option<&str>,
     region: Option<&str>,
 ) -> Result<PathBuf, KeysError> {
-    let cluster_file = dir.join("cluster.toml");
-    let mut cluster = Cluster::load(&cluster_file)?;
-    // Checking a plan with this zone validates the zone's name.
-    let zones = zone.iter().map(|zone| (*zone).to_owned()).collect();
-    ClusterPlan { zones, ..ClusterPlan::default() }.check()?;
+    let cluster = Cluster::load_for_server(&dir.join("cluster.toml"))?;
+    zone.map_or(Ok(()), plan::check_zone)?;
+    write_joining_node(dir, cluster, Program::Server, host, zone, region)
+}
 
+/// Returns the path of `node.toml` for each node whose directory is still in `dir`.
+///
+/// # Errors
+/// Fails if `dir` was not created by [`generate`].
+pub fn node_files(dir: &Path) -> Result<Vec<PathBuf>, KeysError> {
+    let members = Cluster::load_for_server(&dir.join("cluster.toml"))?.members;
+    let paths = members.iter().map(|member| dir.join(member.id.to_string()).join("node.toml"));
+    Ok(paths.filter(|path| path.exists()).collect())
+}
+
+fn write_cluster(
+    dir: &Path,
+    plan: &ClusterPlan,
+    program: Program,
+    mut next_key: impl FnMut() -> Result<SecretKey, EntropyError>,
+) -> Result<Vec<PathBuf>, KeysError> {
+    plan.check(program)?;
+    // Stored fixtures depend on the order of the keys: the authority's, the nodes', and then the clients'.
+    let authority = Authority::from_key(next_key()?);
+    let mut cluster = plan.cluster(authority.cluster_id(), program)?;
+    let mut node_keys = Vec::new();
+    for member in &mut cluster.members {
+        let key = next_key()?;
+        member.key = Some(key.public());
+        node_keys.push(key);
+    }
+
+    let ca = authority.certificate()?;
+    let mut files = Files::default();
+    files.add_key(dir.join("ca.key"), authority.key());
+    let server = match program {
+        Program::Application => {
+            config::check_application_cluster(&cluster)?;
+            None
+        }
+        Program::Server => {
+            cluster.name = cluster_name(dir);
+            if cluster.protocol.is_byzantine() {
+                cluster.client_authority = Some(authority.key().public());
+            }
+            files.add_public(dir.join("ca.crt"), ca.clone());
+            let token_key = clients::add_files(&mut files, dir, &cluster, &authority, next_key)?;
+            Some(ServerInputs { token_key, latency: plan.latency })
+        }
+    };
+
+    let inputs = NodeDirInputs { dir, cluster: &cluster, authority, ca, server };
+    let mut paths = Vec::new();
+    for (member, key) in cluster.members.iter().zip(&node_keys) {
+        paths.push(inputs.add_node_dir(member, key, &mut files)?);
+    }
+    files.add_public(dir.join("cluster.toml"), files::render_cluster(&cluster));
+    files.create()?;
+    Ok(paths)
+}
+
+fn cluster_name(dir: &Path) -> String {
+    match dir.file_name() {
+        Some(name) => name.to_string_lossy().replace(char::is_control, ""),
+        None => "quorumscope".into(),
+    }
+}
+
+fn write_joining_node(
+    dir: &Path,
+    mut cluster: Cluster,
+    program: Program,
+    host: Option<&str>,
+    zone: Option<&str>,
+    region: Option<&str>,
+) -> Result<PathBuf, KeysError> {
+    let cluster_file = dir.join("cluster.toml");
     let Some(last) = LastMember::find(&cluster) else {
         return Err(KeysError::Input(format!(
             "cannot determine the base port because {} was edited; restore it",
@@ -312,35 +228,25 @@ pub fn add_node(
     let id = next_id_in_region(&cluster.regions, last.id, region)?;
     let shares_host = |member: &Member| split_address(&member.peer).is_some_and(|(host, _)| host == last.host);
     if host.is_none() && !cluster.members.iter().all(shares_host) {
-        return Err(KeysError::Input(
-            "the members have different hosts; specify the new node's host with --host".into(),
-        ));
+        let option = if program == Program::Server { " with --host" } else { "" };
+        let problem = format!("the members have different hosts; specify the new node's host{option}");
+        return Err(KeysError::Input(problem));
     }
     let host = host.unwrap_or(last.host);
     let key = SecretKey::generate()?;
-    let member = new_voter(id, host, last.base_port, last.uses_tls || !is_loopback(host), key.public())?;
-    let member = Member { role: InitialRole::Joining, zone: zone.map(str::to_owned), ..member };
+    let member = Member {
+        key: Some(key.public()),
+        zone: zone.map(str::to_owned),
+        role: InitialRole::Joining,
+        ..plan::new_voter(program, id, host, last.base_port, last.uses_tls || !is_loopback(host))?
+    };
     cluster.members.push(member.clone());
 
-    let authority = Authority::new(cluster.id, SecretKey::read(&dir.join("ca.key"))?);
-    let ca_file = dir.join("ca.crt");
-    let ca = std::fs::read_to_string(&ca_file).map_err(KeysError::for_file(&ca_file))?;
-    let token_key = SecretKey::read(&dir.join("token.key"))?.public();
     let mut files = Files::default();
-    let inputs = NodeDirInputs { dir, cluster: &cluster, authority, ca, token_key, latency: None };
-    let path = inputs.add_node_dir(&member, &key, &mut files)?;
+    let path = NodeDirInputs::read(dir, &cluster, program)?.add_node_dir(&member, &key, &mut files)?;
     files.create()?;
     files::replace_file(&cluster_file, &files::render_cluster(&cluster))?;
-
-    // The operator may have edited or removed this file, so only add the new node to its lists.
-    let client = client_file(dir, &cluster.regions, id);
-    if let Ok(text) = std::fs::read_to_string(&client) {
-        let mut text = text.replacen("\"]\n", &format!("\", \"{}\"]\n", member.api), 1);
-        if text.contains("\n[[trust.replica]]") {
-            text += &files::render_trusted_replica(&member);
-        }
-        files::replace_file(&client, &text)?;
-    }
+    clients::add_endpoint(dir, &cluster.regions, &member)?;
     Ok(path)
 }
 
@@ -353,12 +259,12 @@ struct LastMember<'a> {
 }
 
 impl<'a> LastMember<'a> {
-    /// Returns `None` if the member's API URL is not one that [`generate`] or [`add_node`] would write.
+    /// Returns `None` if the member's address is not one that [`generate`] or [`add_node`] would write.
     fn find(cluster: &'a Cluster) -> Option<Self> {
         let member = cluster.members.iter().max_by_key(|member| member.id)?;
-        let (host, port) = split_address(member.api.rsplit('/').next()?)?;
+        let (host, port) = split_address(member.api_address().unwrap_or(&member.peer))?;
         let base_port = port.checked_sub(u16::try_from(member.id.0).ok()?)?;
-        Some(Self { id: member.id, host, base_port, uses_tls: member.api.starts_with("https:") })
+        Some(Self { id: member.id, host, base_port, uses_tls: member.api_uses_tls() })
     }
 }
 
@@ -373,146 +279,55 @@ fn next_id_in_region(regions: &Regions, last: NodeId, region: Option<&str>) -> R
     }
 }
 
-/// The client configuration in `dir` for this node's federation: `client.toml`, or `client-REGION.toml` for a region.
-#[must_use]
-pub fn client_file(dir: &Path, regions: &Regions, node: NodeId) -> PathBuf {
-    match regions.name_of(node) {
-        Some(region) if !regions.is_gateway(node) => dir.join(format!("client-{region}.toml")),
-        _ => dir.join("client.toml"),
-    }
-}
-
-/// Issues a token signed with the token key in `dir`. An empty `prefixes` grants access to all keys.
-///
-/// # Errors
-/// Fails if `dir` was not created by [`generate`], the subject is invalid, the lifetime is under a second, or the token
-/// would be too large.
-pub fn issue_token(
-    dir: &Path,
-    subject: &str,
-    operations: &[Operation],
-    prefixes: &[String],
-    lifetime: Duration,
-) -> Result<String, KeysError> {
-    let cluster = Cluster::load(&dir.join("cluster.toml"))?;
-    let capability = checked_capability(cluster.id, subject, operations, prefixes, lifetime)?;
-    let token = capability.sign(&SecretKey::read(&dir.join("token.key"))?);
-    if token.len() > MAX_TOKEN_BYTES {
-        return Err(KeysError::Input("the token would exceed 4096 bytes; use fewer or shorter prefixes".into()));
-    }
-    Ok(token)
-}
-
-/// Issues the credential of a verifying client with the CA key in `dir`. An empty `prefixes` grants access to all keys.
-///
-/// # Errors
-/// Fails as [`issue_token`] does, if the cluster accepts no signed requests, or if `operations` includes `admin`.
-pub fn issue_credential(
-    dir: &Path,
-    subject: &str,
-    operations: &[Operation],
-    prefixes: &[String],
-    lifetime: Duration,
-) -> Result<Credential, KeysError> {
-    let cluster = Cluster::load(&dir.join("cluster.toml"))?;
-    let capability = checked_capability(cluster.id, subject, operations, prefixes, lifetime)?;
-    let authority = SecretKey::read(&dir.join("ca.key"))?;
-    let credential = Credential::issue(SecretKey::generate()?, capability, &authority);
-    let problem = if cluster.client_authority.is_none() {
-        "only a Byzantine cluster with a client_authority accepts credentials; use `config token`"
-    } else if cluster.client_authority != Some(authority.public()) {
-        "ca.key is not the cluster's client_authority; use the ca.key that `config generate` wrote"
-    } else if operations.contains(&Operation::Admin) {
-        "a credential allows only get, set and delete; use `config token` for admin"
-    } else if credential.certificate.len() > MAX_CERTIFICATE_BYTES {
-        "the certificate would exceed 2048 bytes; use fewer or shorter prefixes"
-    } else {
-        return Ok(credential);
-    };
-    Err(KeysError::Input(problem.into()))
-}
-
-fn checked_capability(
-    cluster: u64,
-    subject: &str,
-    operations: &[Operation],
-    prefixes: &[String],
-    lifetime: Duration,
-) -> Result<Capability, KeysError> {
-    let all_keys = [String::new()];
-    let problem = if subject.is_empty() || subject.contains(char::is_control) {
-        "the subject is empty or contains a control character; specify a name, as in --subject alice"
-    } else if lifetime < Duration::from_secs(1) {
-        "the permissions would expire immediately; use at least --expires 1s"
-    } else {
-        let prefixes = if prefixes.is_empty() { &all_keys[..] } else { prefixes };
-        return Ok(new_capability(cluster, subject, operations, prefixes, lifetime));
-    };
-    Err(KeysError::Input(problem.into()))
-}
-
-/// Returns the path of `node.toml` for each node whose directory is still in `dir`.
-///
-/// # Errors
-/// Fails if `dir` was not created by [`generate`].
-pub fn node_files(dir: &Path) -> Result<Vec<PathBuf>, KeysError> {
-    let members = Cluster::load(&dir.join("cluster.toml"))?.members;
-    let paths = members.iter().map(|member| dir.join(member.id.to_string()).join("node.toml"));
-    Ok(paths.filter(|path| path.exists()).collect())
-}
-
 /// Inputs common to all node directories.
 struct NodeDirInputs<'a> {
     dir: &'a Path,
     cluster: &'a Cluster,
     authority: Authority,
     ca: String,
+    server: Option<ServerInputs>,
+}
+
+/// The further inputs of a server's `node.toml`.
+struct ServerInputs {
     token_key: PublicKey,
     latency: Option<Duration>,
 }
 
-impl NodeDirInputs<'_> {
+impl<'a> NodeDirInputs<'a> {
+    /// Reads the operator's files of an existing cluster.
+    fn read(dir: &'a Path, cluster: &'a Cluster, program: Program) -> Result<Self, KeysError> {
+        let key_file = dir.join("ca.key");
+        let ca_key = SecretKey::read(&key_file)?;
+        match program {
+            Program::Application => {
+                config::check_application_cluster(cluster)?;
+                let authority = Authority::from_key(ca_key);
+                if authority.cluster_id() != cluster.id {
+                    let problem = format!("{} belongs to another cluster; restore it", key_file.display());
+                    return Err(KeysError::Input(problem));
+                }
+                Ok(Self { dir, cluster, ca: authority.certificate()?, authority, server: None })
+            }
+            Program::Server => {
+                let ca_file = dir.join("ca.crt");
+                let ca = std::fs::read_to_string(&ca_file).map_err(KeysError::for_file(&ca_file))?;
+                let token_key = SecretKey::read(&dir.join("token.key"))?.public();
+                let server = Some(ServerInputs { token_key, latency: None });
+                Ok(Self { dir, cluster, authority: Authority::new(cluster.id, ca_key), ca, server })
+            }
+        }
+    }
+
     fn add_node_dir(&self, member: &Member, key: &SecretKey, files: &mut Files) -> Result<PathBuf, KeysError> {
         let dir = self.dir.join(member.id.to_string());
-        let (host, _) = split_address(&member.peer).unwrap_or_default();
+        let api_host = member.api_address().and_then(split_address).map(|(host, _)| host);
         files.add_key(dir.join("node.key"), key);
-        files.add_public(dir.join("node.crt"), self.authority.certify(member.id, Some(host), key)?);
+        files.add_public(dir.join("node.crt"), self.authority.certify(member.id, api_host, key)?);
         files.add_public(dir.join("ca.crt"), self.ca.clone());
-        files
-            .add_public(dir.join("node.toml"), files::render_node(self.cluster, member, &self.token_key, self.latency));
+        files.add_public(dir.join("node.toml"), files::render_node(self.cluster, member, self.server.as_ref()));
         Ok(dir.join("node.toml"))
     }
-}
-
-fn new_voter(id: NodeId, host: &str, base_port: u16, uses_tls: bool, key: PublicKey) -> Result<Member, KeysError> {
-    let host = url_host(host)?;
-    let api_port = u32::from(base_port) + id.0;
-    let peer_port = api_port + u32::from(PEER_PORT_OFFSET);
-    if peer_port > u32::from(u16::MAX) {
-        return Err(KeysError::Input(format!("{id} would need port {peer_port}; choose a lower --port")));
-    }
-    let api = format!("{}://{host}:{api_port}", if uses_tls { "https" } else { "http" });
-    Ok(Member { id, peer: format!("{host}:{peer_port}"), api, key, zone: None, role: InitialRole::Voter })
-}
-
-/// Validates a host, and puts an IPv6 address into brackets.
-fn url_host(host: &str) -> Result<String, KeysError> {
-    if ServerName::try_from(host).is_err() || host.parse().is_ok_and(|ip: std::net::IpAddr| ip.is_unspecified()) {
-        let remedy = "specify the DNS name or IP address that other machines connect to, without a port";
-        return Err(KeysError::Input(format!("\"{host}\" is not a host; {remedy}")));
-    }
-    Ok(if host.contains(':') { format!("[{host}]") } else { host.to_owned() })
-}
-
-fn new_capability(
-    cluster: u64,
-    subject: &str,
-    allow: &[Operation],
-    prefixes: &[String],
-    lifetime: Duration,
-) -> Capability {
-    let expires_s = now_s().saturating_add(lifetime.as_secs());
-    Capability { subject: subject.into(), operations: allow.into(), prefixes: prefixes.into(), expires_s, cluster }
 }
 
 fn now_s() -> u64 {

@@ -2,9 +2,7 @@
 
 use std::fmt;
 
-use quorumscope_core::types::NodeId;
-
-use crate::setup::config::{Cluster, InitialRole, ProtocolKind};
+use crate::setup::config::{Cluster, ProtocolKind};
 use crate::setup::keys::ClusterPlan;
 
 /// The kind of a cluster: what it stores and how it orders requests.
@@ -77,12 +75,8 @@ impl fmt::Display for ClusterKind {
 }
 
 impl Cluster {
-    /// Whether `node` is in the initial membership.
-    pub fn is_initial_member(&self, node: NodeId) -> bool {
-        self.member(node).is_some_and(|member| member.role != InitialRole::Joining)
-    }
-
     /// The kind of this cluster.
+    #[doc(hidden)]
     #[must_use]
     pub fn kind(&self) -> ClusterKind {
         ClusterKind::from_settings(self.protocol, self.shards.is_some(), self.agents.is_some())
@@ -91,6 +85,7 @@ impl Cluster {
 
 impl ClusterPlan {
     /// The kind of the planned cluster.
+    #[doc(hidden)]
     #[must_use]
     pub fn kind(&self) -> ClusterKind {
         ClusterKind::from_settings(self.protocol, self.shards.is_some(), self.agents.is_some())

@@ -31,7 +31,7 @@ pub enum Family {
     Pbft = 1,
     /// `HotStuff`, with its timeout certificates.
     HotStuff = 2,
-    /// The hybrid protocol: Raft with certificates, and its protocol switch.
+    /// The hybrid protocol: its two-round protocol, and its switch to PBFT.
     Hybrid = 3,
     /// Client requests and their replies, in any protocol.
     Session = 4,

@@ -22,7 +22,7 @@ pub(crate) fn corrupt_backup_error() -> NodeError {
 /// How far a restore moves log time back. A node's groups share one clock, so they all move by the same amount.
 pub(crate) fn log_time_rewind(config: &NodeConfig, backup_snapshots: &[Snapshot]) -> TimeDelta {
     let latest_log_time = backup_snapshots.iter().map(|group| group.meta.log_time).max().unwrap_or_default();
-    config.cluster.to_library().restore_rewind(latest_log_time)
+    config.cluster.restore_rewind(latest_log_time)
 }
 
 /// Builds the initial snapshot of a restored group from `machine`, at an index above that of the backup's snapshot.

@@ -265,7 +265,7 @@ fn inject_faults(
     disks: &[Disk],
     request: &FaultsRequest,
 ) -> Result<Response, Problem> {
-    if !config.node.allow_faults {
+    if !config.server.allow_faults {
         return Err(Problem::forbidden(
             "fault injection is disabled on this node; set node.allow_faults on a test cluster",
         ));

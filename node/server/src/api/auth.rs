@@ -67,7 +67,7 @@ impl TokenCache {
         }
 
         let text = str::from_utf8(token).map_err(|_| TokenError::Malformed)?;
-        let verified = Capability::verify(text, &config.federation.security.token_key, config.cluster.id, now_s(peers));
+        let verified = Capability::verify(text, &config.server.security.token_key, config.cluster.id, now_s(peers));
         let capability = Arc::new(verified?);
         if tokens.len() >= CACHED_TOKENS {
             tokens.clear();
@@ -131,7 +131,7 @@ impl<'a> RequestSignature<'a> {
         };
         let parse_header = || {
             let (subject, signature) = str::from_utf8(value.as_bytes()).ok()?.rsplit_once(':')?;
-            let signer = config.federation.security.signers.iter().find(|signer| signer.subject == subject)?;
+            let signer = config.server.security.signers.iter().find(|signer| signer.subject == subject)?;
             let signature = Signature(BASE64.decode(signature).ok()?.try_into().ok()?);
             Some(Self { cluster: config.cluster.id, signer, signature })
         };

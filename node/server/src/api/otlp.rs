@@ -66,7 +66,7 @@ struct Exporter<'a> {
 /// Exports telemetry until the future is dropped; does nothing if no collector is configured. `spans` is `None` on
 /// multi-group nodes.
 pub(super) async fn export<S: Service>(api: &S, mut spans: Option<mpsc::Receiver<TraceSpan>>) -> Infallible {
-    let Some(endpoint) = &api.config.telemetry.otlp_endpoint else { return std::future::pending().await };
+    let Some(endpoint) = &api.config.server.telemetry.otlp_endpoint else { return std::future::pending().await };
     let started_us = unix_now_us();
     let id_hasher = RandomState::new();
     let mut exporter = Exporter { config: &api.config, endpoint, started_us, id_hasher, spans_sent: 0 };

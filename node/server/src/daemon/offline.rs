@@ -48,7 +48,7 @@ impl Daemon {
         let (_, saved_snapshot) = backup::decode(backup).map_err(NodeError::input)?;
 
         let meta = offline::restored_meta(&config.replica(), &saved_snapshot.meta);
-        let rewind = config.cluster.to_library().restore_rewind(saved_snapshot.meta.log_time);
+        let rewind = config.cluster.restore_rewind(saved_snapshot.meta.log_time);
         let (digest, data) =
             kv::snapshot_from_backup(&saved_snapshot, meta.index, config.cluster.revision_floor(), rewind)
                 .map_err(NodeError::input)?;

@@ -220,7 +220,7 @@ fn check_hello(
     if dialled_node.is_some_and(|node| node != hello.node) {
         return Err(HelloRejection::OtherNode);
     }
-    for member in shared.config.all_members() {
+    for member in shared.config.cluster.all_members() {
         if member.id == hello.node && member.key.is_some_and(|listed_key| listed_key != key) {
             return Err(HelloRejection::OtherKey);
         }
@@ -236,7 +236,7 @@ pub(super) async fn exchange(socket: &mut Socket, message: Vec<u8>) -> Result<By
 
 /// Whether the peer is in another region or, without regions, in another zone.
 fn is_remote(shared: &Shared, peer: &Hello) -> bool {
-    let regions = &shared.config.regions;
+    let regions = &shared.config.cluster.regions;
     if let Some(local_gateway) = regions.gateway_of(shared.hello.node)
         && let Some(peer_gateway) = regions.gateway_of(peer.node)
     {
@@ -249,7 +249,7 @@ fn is_remote(shared: &Shared, peer: &Hello) -> bool {
 }
 
 async fn serve_link(shared: Arc<Shared>, socket: Socket, hello: Hello, is_outbound: bool) {
-    let delay = if is_remote(&shared, &hello) { shared.config.emulated_latency } else { None };
+    let delay = if is_remote(&shared, &hello) { shared.config.emulated_latency() } else { None };
     let link = Arc::new(PeerLink::new(delay));
     if let Some(reading) = hello.clock {
         shared.clock.on_reading(hello.node, reading);

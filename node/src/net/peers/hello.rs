@@ -91,7 +91,7 @@ impl Hello {
         let mut digest = Hasher256::new();
         digest.update(config.service_name().as_bytes()).update(&[0]);
         // All regions and their gateways must agree on the layout.
-        let voters = config.all_members().filter(|member| member.role == InitialRole::Voter);
+        let voters = config.cluster.all_members().filter(|member| member.role == InitialRole::Voter);
         let voters: BTreeSet<_> = voters.map(|member| member.id).collect();
         for voter in voters {
             digest.number(voter.0.into());
@@ -114,7 +114,7 @@ impl Hello {
             incarnation,
             process: crate::os::entropy::random_seed()?,
             max_format: config.offered_format(),
-            api: config.api_urls.get(&config.node.id).cloned(),
+            api: config.cluster.member(config.node.id).and_then(|member| member.api.clone()),
             zone: member.and_then(|member| member.zone.clone()),
             clock: None,
         })

@@ -55,7 +55,7 @@ impl PeerTable {
         let local_node = config.node.id;
         let mut peers = BTreeMap::new();
         for member in config.cluster.members.iter().filter(|member| member.id != local_node) {
-            let api = config.api_urls.get(&member.id).cloned();
+            let api = member.api.clone();
             let info = PeerInfo { api, zone: member.zone.clone(), ..PeerInfo::default() };
             peers.insert(member.id, Peer { info, ..Peer::default() });
         }

@@ -21,8 +21,7 @@ use quorumscope_core::types::NodeId;
 use serde::{Deserialize, Serialize};
 
 use super::{BackupError, Layout, seal};
-use crate::setup::config::library::Cluster;
-use crate::setup::config::{self, ConfigError, InitialRole, ProtocolKind};
+use crate::setup::config::{Cluster, ConfigError, InitialRole, ProtocolKind};
 
 /// The statement kind for backups within a protocol's signature domain. Not used by any protocol.
 const BACKUP_STATEMENT_KIND: u8 = 64;
@@ -60,7 +59,7 @@ impl TrustAnchor {
     /// # Errors
     /// Fails if the file is unreadable or the section is invalid.
     pub fn load(path: &Path) -> Result<Self, ConfigError> {
-        Ok(Self { cluster: config::Cluster::load_section(path)?.to_library(), voters: None })
+        Ok(Self { cluster: Cluster::load_for_server(path)?, voters: None })
     }
 }
 

@@ -8,9 +8,11 @@ use quorumscope_core::protocols::raft::{self, AllOn};
 use quorumscope_core::types::NodeId;
 use quorumscope_core::wire::{MAX_MEMBERS, MAX_NAME_BYTES};
 
-use super::library::{Cluster, Config, Member};
 use super::values::MAX_DURATION;
-use super::{ConfigError, Consensus, InitialRole, NodeConfig, ProtocolKind, ignored, split_address};
+use super::{
+    Cluster, Config, ConfigError, Consensus, InitialRole, Member, NodeConfig, ProtocolKind, RelaySection, ignored,
+    read, split_address,
+};
 use crate::setup::tls;
 use crate::storage::disk::OLDEST_FORMAT;
 
@@ -32,27 +34,33 @@ pub(crate) const MAX_ZONE_BYTES: usize = 64;
 /// `quorumscope serve` rejects a shorter token for its relay.
 const MIN_TOKEN_BYTES: usize = 16;
 
-/// The checks for every node.
-pub(super) fn check_common(config: &Config) -> Result<(), ConfigError> {
-    check_members(&config.cluster)?;
-    check_identity(config)?;
-    check_member_keys(&config.cluster)?;
-    check_numbers(config)?;
-    ignored::check_for_protocol(config)?;
-    check_timeouts(&config.consensus)
+/// The checks for an application's node.
+pub(super) fn check_application(config: &Config) -> Result<(), ConfigError> {
+    check_application_cluster(&config.cluster)?;
+    check_node(config)?;
+    check_relay(config)?;
+    check_earlier_joiners(config)
 }
 
-/// The checks for every node, then those of a server's own settings.
+/// The checks that need only an application's `[cluster]` section.
+pub(crate) fn check_application_cluster(cluster: &Cluster) -> Result<(), ConfigError> {
+    ignored::check_cluster_for_application(cluster)?;
+    check_cluster(cluster)
+}
+
+/// The checks for a server.
 pub(super) fn check_server(config: &NodeConfig) -> Result<(), ConfigError> {
-    check_common(&config.to_library())?;
+    check_server_members(&config.cluster)?;
+    check_cluster(&config.cluster)?;
+    check_node(config)?;
     check_signers(config)?;
 
-    let node = &config.node;
-    let has_distinct_ports = node.listen_api != node.listen_peer || node.listen_api.port() == 0;
+    let server = &config.server;
+    let has_distinct_ports = server.listen_api != config.node.listen_peer || server.listen_api.port() == 0;
     require(has_distinct_ports, "node.listen_api", "listen_api equals listen_peer; give each its own port")?;
-    let is_short_enough = node.emulated_latency.is_none_or(|latency| latency <= MAX_LATENCY);
+    let is_short_enough = server.emulated_latency.is_none_or(|latency| latency <= MAX_LATENCY);
     require(is_short_enough, "node.emulated_latency", "emulated_latency is too long; the maximum is 1s")?;
-    reject_zero("telemetry.sample_one_in", config.telemetry.sample_one_in == Some(0))?;
+    reject_zero("telemetry.sample_one_in", server.telemetry.sample_one_in == Some(0))?;
 
     let has_valid_protocol = config.cluster.agents.is_none() || config.cluster.protocol == ProtocolKind::Raft;
     require(
@@ -65,10 +73,36 @@ pub(super) fn check_server(config: &NodeConfig) -> Result<(), ConfigError> {
         cluster.agents.is_none() && cluster.members.iter().all(|member| member.role != InitialRole::Observer);
     check_shards(cluster.shards, cluster.protocol, has_no_observers_or_agents)
         .map_err(|reason| ConfigError::new("cluster.shards", reason))?;
-    check_regions(config)?;
+    check_regions(cluster)?;
     ignored::check_for_server(config)?;
+    check_relay_section(&server.relay)
+}
 
-    let relay = &config.relay;
+/// Checks that each member has the keys that are optional only in an application's cluster.
+pub(super) fn check_server_members(cluster: &Cluster) -> Result<(), ConfigError> {
+    for (index, member) in cluster.members.iter().enumerate() {
+        required(member.api.as_ref(), &format!("cluster.member.{index}.api"))?;
+        required(member.key, &format!("cluster.member.{index}.key"))?;
+    }
+    Ok(())
+}
+
+/// The checks of every node's `[cluster]` section.
+fn check_cluster(cluster: &Cluster) -> Result<(), ConfigError> {
+    check_members(cluster)?;
+    check_member_keys(cluster)?;
+    ignored::check_observers(cluster)
+}
+
+/// The checks of every node's other settings.
+fn check_node(config: &Config) -> Result<(), ConfigError> {
+    check_identity(config)?;
+    check_numbers(config)?;
+    ignored::check_for_protocol(config)?;
+    check_timeouts(&config.consensus)
+}
+
+pub(super) fn check_relay_section(relay: &RelaySection) -> Result<(), ConfigError> {
     let has_relay = relay.tabs_host.is_none() || relay.url.is_some();
     require(has_relay, "tabs_host", "tabs connect through a relay; also set url and token_file in [relay]")?;
     require(
@@ -81,12 +115,14 @@ pub(super) fn check_server(config: &NodeConfig) -> Result<(), ConfigError> {
         "tabs_url",
         "tabs_url must begin with ws:// or wss://",
     )?;
-    let is_complete = config.relay.url.is_some() == config.relay.token_file.is_some();
+    let has_relay = !relay.allow_faults || relay.url.is_some();
+    require(has_relay, "relay.allow_faults", "faults come from a relay; also set url and token_file in [relay]")?;
+    let is_complete = relay.url.is_some() == relay.token_file.is_some();
     require(is_complete, "relay", "[relay] needs both url and token_file; set both or neither")
 }
 
 /// Checks an application's relay.
-pub(super) fn check_relay(config: &Config) -> Result<(), ConfigError> {
+fn check_relay(config: &Config) -> Result<(), ConfigError> {
     let Some(relay) = &config.relay else { return Ok(()) };
     let problem = "the relay's URL must begin with ws:// or wss://; use the one that `quorumscope serve` prints";
     require(is_websocket_url(&relay.url), "relay.url", problem)?;
@@ -127,7 +163,7 @@ pub(crate) fn check_shards(
 ///
 /// Those nodes do not know the new one, so an unlisted one would never be connected to it. The cluster would seem
 /// healthy until one of the two became the leader. A server's list is generated, and its regions leave gaps in the IDs.
-pub(super) fn check_earlier_joiners(config: &Config) -> Result<(), ConfigError> {
+fn check_earlier_joiners(config: &Config) -> Result<(), ConfigError> {
     let cluster = &config.cluster;
     let node_id = config.node.id;
     if cluster.is_initial_member(node_id) {
@@ -154,6 +190,12 @@ pub(super) fn local_member(cluster: &Cluster, id: NodeId) -> Result<&Member, Con
     let not_a_member =
         || ConfigError::new("node.id", format!("{id} is not a member; list the node itself among the members"));
     cluster.member(id).ok_or_else(not_a_member)
+}
+
+/// Unwraps the value of a key that this node needs, although the file format does not.
+pub(super) fn required<T>(value: Option<T>, key: &str) -> Result<T, ConfigError> {
+    let name = key.rsplit('.').next().unwrap_or(key);
+    value.ok_or_else(|| ConfigError::new(key, read::missing_key(name)))
 }
 
 fn require(condition: bool, key: &str, problem: impl ToString) -> Result<(), ConfigError> {
@@ -220,7 +262,7 @@ fn check_member_keys(cluster: &Cluster) -> Result<(), ConfigError> {
 }
 
 fn check_signers(config: &NodeConfig) -> Result<(), ConfigError> {
-    let signers = &config.federation.security.signers;
+    let signers = &config.server.security.signers;
     for (index, signer) in signers.iter().enumerate() {
         let is_unique =
             signers.iter().take(index).all(|earlier| earlier.subject != signer.subject && earlier.key != signer.key);
@@ -230,7 +272,7 @@ fn check_signers(config: &NodeConfig) -> Result<(), ConfigError> {
     Ok(())
 }
 
-fn check_regions(NodeConfig { cluster, .. }: &NodeConfig) -> Result<(), ConfigError> {
+fn check_regions(cluster: &Cluster) -> Result<(), ConfigError> {
     cluster.regions.check(cluster.agents.is_some()).map_err(|problem| ConfigError::new("cluster.regions", problem))?;
     let is_voter = |gateway| cluster.member(gateway).is_some_and(|member| member.role == InitialRole::Voter);
     let are_regions_complete =

@@ -2,23 +2,17 @@
 //!
 //! An operator who sets a key expects it to take effect, so it is an error instead of being silently ignored.
 
-use super::library::Config;
-use super::{ConfigError, InitialRole, NodeConfig, ProtocolKind};
+use super::file::NodeFile;
+use super::{Cluster, Config, ConfigError, InitialRole, NodeConfig, ProtocolKind, Server};
 
-impl NodeConfig {
-    /// Whether the node runs a single Raft group. Only such nodes accept browser tabs.
-    #[must_use]
-    pub fn is_plain_raft(&self) -> bool {
-        self.cluster.protocol == ProtocolKind::Raft && self.cluster.shards.is_none() && self.cluster.agents.is_none()
-    }
-}
+const APPLICATION_NODE: &str = "an application's node";
+const NO_API_REASON: &str = "has no REST API";
 
 /// A key, whether it is set without effect, and the reason.
-type IgnoredSetting = (&'static str, bool, &'static str);
+type IgnoredSetting<'a> = (&'a str, bool, &'static str);
 
-/// Rejects the settings that the node's protocol ignores.
-pub(super) fn check_for_protocol(config: &Config) -> Result<(), ConfigError> {
-    let Config { cluster, consensus, .. } = config;
+/// Rejects observers under a protocol that has none.
+pub(super) fn check_observers(cluster: &Cluster) -> Result<(), ConfigError> {
     let protocol = cluster.protocol;
     if protocol.is_byzantine()
         && let Some(index) = cluster.members.iter().position(|member| member.role == InitialRole::Observer)
@@ -27,6 +21,13 @@ pub(super) fn check_for_protocol(config: &Config) -> Result<(), ConfigError> {
             format!("the role observer has no effect: {protocol} sends nothing to observers; run voters only");
         return Err(ConfigError::new(format!("cluster.member.{index}.role"), problem));
     }
+    Ok(())
+}
+
+/// Rejects the `[consensus]` settings that the node's protocol ignores.
+pub(super) fn check_for_protocol(config: &Config) -> Result<(), ConfigError> {
+    let consensus = &config.consensus;
+    let protocol = config.cluster.protocol;
     let checkpoint_reason = "takes its snapshots at fixed checkpoints";
     let settings = [
         (
@@ -44,26 +45,46 @@ pub(super) fn check_for_protocol(config: &Config) -> Result<(), ConfigError> {
     reject_first(&format!("a {protocol} node"), &settings)
 }
 
-/// Rejects the settings of a server's file that an application's node ignores, except those that every such file has.
-pub(super) fn check_for_library(config: &NodeConfig) -> Result<(), ConfigError> {
-    let NodeConfig { cluster, node, federation, telemetry, relay, .. } = config;
-    let no_api_reason = "has no REST API";
+/// Rejects the servers' settings in an application's `[cluster]` section.
+pub(super) fn check_cluster_for_application(cluster: &Cluster) -> Result<(), ConfigError> {
     let settings = [
         ("cluster.shards", cluster.shards.is_some(), "runs a single group"),
         ("cluster.agents", cluster.agents.is_some(), "runs no agents"),
-        ("cluster.signed_writes_only", cluster.signed_writes_only, no_api_reason),
-        ("node.allow_faults", node.allow_faults, no_api_reason),
-        ("node.emulated_latency", node.emulated_latency.is_some(), "does not emulate latency"),
-        ("federation.security.signers", !federation.security.signers.is_empty(), no_api_reason),
-        ("telemetry.otlp_endpoint", telemetry.otlp_endpoint.is_some(), "has no OTLP exporter"),
-        ("relay.tabs_host", relay.tabs_host.is_some(), "does not accept tabs"),
+        ("cluster.regions", !cluster.regions.0.is_empty(), "runs a single group"),
+        ("cluster.signed_writes_only", cluster.signed_writes_only, NO_API_REASON),
+        ("cluster.client_authority", cluster.client_authority.is_some(), NO_API_REASON),
+        ("cluster.name", !cluster.name.is_empty(), "takes its name from the state machine"),
     ];
-    reject_first("an application's node", &settings)
+    reject_first(APPLICATION_NODE, &settings)?;
+    for (index, member) in cluster.members.iter().enumerate() {
+        let key = format!("cluster.member.{index}.api");
+        reject_first(APPLICATION_NODE, &[(&key, member.api.is_some(), NO_API_REASON)])?;
+    }
+    Ok(())
+}
+
+/// Rejects the servers' settings in the other sections of an application's file.
+pub(super) fn check_file_for_application(file: &NodeFile) -> Result<(), ConfigError> {
+    let NodeFile { node, federation, telemetry, relay, .. } = file;
+    let has_signers = federation.as_ref().is_some_and(|federation| !federation.security.signers.is_empty());
+    let settings = [
+        ("node.key_file", node.key_file.is_some(), "reads credentials.key"),
+        ("node.listen_api", node.listen_api.is_some(), NO_API_REASON),
+        ("node.allow_faults", node.allow_faults, NO_API_REASON),
+        ("node.emulated_latency", node.emulated_latency.is_some(), "does not emulate latency"),
+        ("federation.security.signers", has_signers, NO_API_REASON),
+        ("telemetry.otlp_endpoint", telemetry.otlp_endpoint.is_some(), "has no OTLP exporter"),
+        ("telemetry.sample_one_in", telemetry.sample_one_in.is_some(), "has no OTLP exporter"),
+        ("relay.tabs_host", relay.tabs_host.is_some(), "does not accept tabs"),
+        ("relay.tabs_url", relay.tabs_url.is_some(), "does not accept tabs"),
+    ];
+    reject_first(APPLICATION_NODE, &settings)
 }
 
 /// Rejects the settings that this kind of server ignores.
 pub(super) fn check_for_server(config: &NodeConfig) -> Result<(), ConfigError> {
-    let NodeConfig { cluster, node, telemetry, relay, .. } = config;
+    let Config { cluster, node, .. } = &config.library;
+    let Server { emulated_latency, security, telemetry, relay, .. } = &config.server;
     let protocol = cluster.protocol;
     let has_groups = cluster.shards.is_some() || cluster.agents.is_some();
     let node_kind = match (cluster.shards, cluster.agents) {
@@ -71,7 +92,7 @@ pub(super) fn check_for_server(config: &NodeConfig) -> Result<(), ConfigError> {
         (None, Some(_)) => "a federation's node".into(),
         (None, None) => format!("a {protocol} node"),
     };
-    let has_signers = !config.federation.security.signers.is_empty();
+    let has_signers = !security.signers.is_empty();
     let has_sampling = telemetry.sample_one_in.is_some();
     let has_zone = !cluster.regions.0.is_empty() || cluster.member(node.id).is_some_and(|member| member.zone.is_some());
     let settings = [
@@ -98,16 +119,14 @@ pub(super) fn check_for_server(config: &NodeConfig) -> Result<(), ConfigError> {
             has_sampling && telemetry.otlp_endpoint.is_none(),
             "does not create spans without otlp_endpoint",
         ),
-        (
-            "node.emulated_latency",
-            node.emulated_latency.is_some() && !has_zone,
-            "does not emulate latency without a zone",
-        ),
+        ("node.emulated_latency", emulated_latency.is_some() && !has_zone, "does not emulate latency without a zone"),
+        ("node.manual_activation", node.manual_activation, "runs no application's state machine"),
+        ("relay.allow_faults", relay.allow_faults, "accepts faults only with node.allow_faults"),
     ];
     reject_first(&node_kind, &settings)
 }
 
-fn reject_first(node_kind: &str, settings: &[IgnoredSetting]) -> Result<(), ConfigError> {
+fn reject_first(node_kind: &str, settings: &[IgnoredSetting<'_>]) -> Result<(), ConfigError> {
     match settings.iter().find(|(_, is_ignored, _)| *is_ignored) {
         Some((key, _, reason)) => {
             Err(ConfigError::new(*key, format!("{key} has no effect: {node_kind} {reason}; remove it")))

@@ -158,6 +158,8 @@ fn invalid_plan_writes_nothing() {
         ClusterPlan { hosts: Vec::new(), ..plan() },
         ClusterPlan { hosts: vec!["0.0.0.0".into()], ..plan() },
         ClusterPlan { protocol: Pbft, observers: 1, ..plan() },
+        ClusterPlan { shards: Some(2), ..plan() },
+        ClusterPlan { latency: Some(Duration::from_millis(1)), ..plan() },
     ] {
         assert!(Config::generate(&dir, &invalid_plan).is_err(), "{invalid_plan:?}");
     }
@@ -167,7 +169,7 @@ fn invalid_plan_writes_nothing() {
 #[test]
 fn server_file_loads_unless_it_needs_the_server() {
     let dir = tempfile::tempdir().unwrap();
-    let path = keys::generate(dir.path(), &keys::ClusterPlan::default()).unwrap().remove(0);
+    let path = keys::generate(dir.path(), &ClusterPlan::default()).unwrap().remove(0);
     let loaded = Config::load_with(&path, []).unwrap();
     let built_in_code = Config::new(N1, "data", Raft, loaded.cluster.members, loaded.credentials).unwrap();
     assert_eq!(built_in_code.cluster.id, Config::add_node(&dir, None).unwrap().cluster.id);
@@ -180,12 +182,48 @@ fn server_file_loads_unless_it_needs_the_server() {
 }
 
 #[test]
+fn application_file_rejects_every_server_key() {
+    let dir = tempfile::tempdir().unwrap();
+    Config::generate(&dir, &ClusterPlan::default()).unwrap();
+    let path = dir.path().join("n1/node.toml");
+    let valid_text = std::fs::read_to_string(&path).unwrap() + "[telemetry]\n[relay]\n";
+    let key = "ab".repeat(32);
+    for (section, setting) in [
+        ("[cluster]", "name = 'bank'"),
+        ("[cluster]", &format!("client_authority = '{key}'")),
+        ("[cluster]", "signed_writes_only = true"),
+        ("[cluster]", "shards = 2"),
+        ("[cluster]", "agents = { cpu_milli = 1, memory_mib = 1 }"),
+        ("[cluster]", "regions = ['eu', 'us', 'ap']"),
+        ("[[cluster.member]]", "api = 'http://db1:7101'"),
+        ("[node]", "key_file = 'node.key'"),
+        ("[node]", "listen_api = '0.0.0.0:7101'"),
+        ("[node]", "allow_faults = true"),
+        ("[node]", "emulated_latency = '1ms'"),
+        ("[telemetry]", "otlp_endpoint = 'http://collector:4318'"),
+        ("[telemetry]", "sample_one_in = 5"),
+        ("[relay]", &format!("tabs_host = '{key}'")),
+        ("[relay]", "tabs_url = 'ws://relay'"),
+    ] {
+        std::fs::write(&path, valid_text.replacen(section, &format!("{section}\n{setting}"), 1)).unwrap();
+        let line = 2 + valid_text[..valid_text.find(section).unwrap()].matches('\n').count();
+        let error = Config::load_with(&path, []).unwrap_err();
+        assert_eq!(error.location, format!("{}:{line}", path.display()), "{error}");
+        assert!(error.problem.contains("has no effect: an application's node"), "{error}");
+    }
+
+    std::fs::write(&path, valid_text).unwrap();
+    let variable = ("QUORUMSCOPE_FEDERATION_TLS_API".into(), "true".into());
+    assert_rejected(Config::load_with(&path, [variable]), "remove [federation]");
+}
+
+#[test]
 fn relay_section_is_read_and_checked() {
     const TOKEN: &str = "0123456789abcdef";
     let library_dir = tempfile::tempdir().unwrap();
     Config::generate(&library_dir, &ClusterPlan::default()).unwrap();
     let server_dir = tempfile::tempdir().unwrap();
-    keys::generate(server_dir.path(), &keys::ClusterPlan::default()).unwrap();
+    keys::generate(server_dir.path(), &ClusterPlan::default()).unwrap();
 
     for dir in [library_dir.path().join("n1"), server_dir.path().join("n1")] {
         let load = |url: &str| {

@@ -6,7 +6,6 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue, Deserializer};
@@ -61,14 +60,8 @@ pub(super) fn environment() -> impl Iterator<Item = (String, String)> {
     std::env::vars_os().map(|(name, value)| (name.to_string_lossy().into(), value.to_string_lossy().into()))
 }
 
-/// Reads a file that holds only a `[cluster]` section.
-pub(super) fn cluster_file<T: DeserializeOwned>(path: &Path) -> Result<T, ConfigError> {
-    #[derive(Deserialize)]
-    #[serde(deny_unknown_fields)]
-    struct File<T> {
-        cluster: T,
-    }
-    Ok(Source::read(path, [])?.parse::<File<T>>()?.cluster)
+pub(super) fn missing_key(name: &str) -> String {
+    format!("the key `{name}` is missing; add it to this section")
 }
 
 impl<'a> Source<'a> {
@@ -92,6 +85,11 @@ impl<'a> Source<'a> {
     /// Whether the file itself, without overrides, has this top-level section.
     pub(super) fn has_section(&self, name: &str) -> bool {
         DeTable::parse(&self.text).is_ok_and(|table| table.get_ref().get(name).is_some())
+    }
+
+    /// Whether the file or an override sets this top-level section.
+    pub(super) fn is_set(&self, section: &str) -> bool {
+        self.merged_table().is_ok_and(|table| table.get_ref().get(section).is_some())
     }
 
     /// Resolves relative paths against the file's directory.
@@ -141,7 +139,7 @@ impl<'a> Source<'a> {
     fn convert_error(&self, error: &toml::de::Error) -> ConfigError {
         let message = error.message().trim().replace('\n', "; ");
         let problem = match message.strip_prefix("missing field ") {
-            Some(key) => format!("the key {key} is missing; add it to this section"),
+            Some(key) => missing_key(key.trim_matches('`')),
             None => message.replace("unknown field", "unknown key").replace("unknown variant", "unknown value"),
         };
         self.error_at_offset(error.span().map(|span| span.start), problem)

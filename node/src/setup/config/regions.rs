@@ -97,6 +97,7 @@ impl Cluster {
     }
 
     /// The initial voters of this gateway's region.
+    #[doc(hidden)]
     pub fn region_voters(&self, gateway: NodeId) -> Vec<NodeId> {
         let first_member = NodeId(gateway.0 + self.regions.0.len() as u32);
         self.view_from(first_member).with_role(InitialRole::Voter)

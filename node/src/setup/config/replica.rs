@@ -1,14 +1,12 @@
 //! The runtime's configuration: the library's, and the additions of the program that runs the node.
 
-use std::collections::BTreeMap;
 use std::ops::{Deref, DerefMut};
 use std::time::Duration;
 
 use quorumscope_core::crypto::{Hash256, Hasher256};
 use quorumscope_core::types::NodeId;
 
-use super::library::{self, Config};
-use super::{Cluster, ConfigError, InitialRole, Member, NodeConfig, Regions, Relay};
+use super::{Cluster, Config, ConfigError, InitialRole, Member, NodeConfig, Server, check};
 use crate::setup::advice;
 use crate::setup::secret::SecretKey;
 
@@ -24,16 +22,8 @@ pub struct ReplicaConfig {
     service: Option<String>,
     /// A hash of the program's further settings on which all nodes must agree.
     pub(crate) layout: Hash256,
-    /// A server's `[cluster]` section, for [`Self::remedy`].
-    server_cluster: Option<Cluster>,
-    /// The base URL of each member that has a REST API.
-    pub(crate) api_urls: BTreeMap<NodeId, String>,
-    pub(crate) regions: Regions,
-    /// The members outside this node's own region or level.
-    remote_members: Vec<library::Member>,
-    pub(crate) emulated_latency: Option<Duration>,
-    /// A server's `[relay]` section. An application's relay is in its `Config`.
-    pub(crate) server_relay: Relay,
+    /// A server's own settings, or `None` for an application.
+    pub(crate) server: Option<Server>,
     /// The name under which the page shows the cluster.
     pub(crate) name: String,
     /// Whether the application keeps its state on disk.
@@ -43,7 +33,7 @@ pub struct ReplicaConfig {
 impl ReplicaConfig {
     /// Checks `config` and binds it to the state machine `name`.
     pub(crate) fn for_application(config: Config, name: &str) -> Result<Self, ConfigError> {
-        config.check()?;
+        check::check_application(&config)?;
         // The layout covers the initial observers. Peers thus reject a later node that lists itself as one, because no
         // leader would replicate to it.
         let mut layout = Hasher256::new();
@@ -59,12 +49,7 @@ impl ReplicaConfig {
         Ok(Self {
             service: Some(service),
             layout: layout.finish(),
-            server_cluster: None,
-            api_urls: BTreeMap::new(),
-            regions: Regions::default(),
-            remote_members: Vec::new(),
-            emulated_latency: None,
-            server_relay: Relay::default(),
+            server: None,
             name: name.into(),
             is_on_disk: false,
             library: config,
@@ -82,8 +67,8 @@ impl ReplicaConfig {
 
     /// The advice for an operator if the store of `node` is lost.
     pub(crate) fn remedy(&self, node: NodeId) -> String {
-        match &self.server_cluster {
-            Some(cluster) => advice::remedy(cluster, node),
+        match self.server {
+            Some(_) => advice::remedy(&self.cluster, node),
             None => format!(
                 "replace {node} with a node under a new ID, through `change_voters`. If the other nodes do not form a \
                  quorum, call `Node::retire` on the survivors, or restore a backup"
@@ -93,27 +78,21 @@ impl ReplicaConfig {
 
     /// Whether the node replicates an application's state machine.
     pub(crate) fn is_application(&self) -> bool {
-        self.server_cluster.is_none()
+        self.server.is_none()
     }
 
     pub(crate) fn key(&self) -> &SecretKey {
         &self.credentials.key
     }
 
-    pub(crate) fn offered_format(&self) -> u8 {
-        super::offered_format(self.node.max_format)
-    }
-
-    pub(crate) fn all_members(&self) -> impl Iterator<Item = &library::Member> {
-        self.cluster.members.iter().chain(&self.remote_members)
+    pub(crate) fn emulated_latency(&self) -> Option<Duration> {
+        self.server.as_ref()?.emulated_latency
     }
 
     /// The nodes that this node dials, and the node itself: its own federation, and the gateways.
-    pub(crate) fn dialled_members(&self) -> impl Iterator<Item = &library::Member> {
-        self.cluster
-            .members
-            .iter()
-            .chain(self.remote_members.iter().filter(|member| self.regions.is_gateway(member.id)))
+    pub(crate) fn dialled_members(&self) -> impl Iterator<Item = &Member> {
+        let Cluster { members, remote_members, regions, .. } = &self.cluster;
+        members.iter().chain(remote_members.iter().filter(|member| regions.is_gateway(member.id)))
     }
 }
 
@@ -140,53 +119,17 @@ impl NodeConfig {
         let service =
             cluster.client_authority.map(|key| format!("(client_authority hash {}{mode})", Hash256::of(&key.0)));
         ReplicaConfig {
-            library: self.to_library(),
+            library: self.library.clone(),
             service,
             layout: cluster.layout_hash(),
-            server_cluster: Some(cluster.clone()),
-            api_urls: cluster.members.iter().map(|member| (member.id, member.api.clone())).collect(),
-            regions: cluster.regions.clone(),
-            remote_members: cluster.remote_members.iter().map(Member::to_library).collect(),
-            emulated_latency: self.node.emulated_latency,
-            server_relay: self.relay.clone(),
+            server: Some(self.server.clone()),
             name: cluster.name.clone(),
             is_on_disk: false,
-        }
-    }
-
-    /// Returns the settings that an application's node has too.
-    pub(super) fn to_library(&self) -> Config {
-        let super::Local { id, listen_peer, max_format, segment_bytes, .. } = self.node;
-        Config {
-            cluster: self.cluster.to_library(),
-            node: library::Local {
-                id,
-                data: self.node.data.clone(),
-                listen_peer,
-                max_format,
-                segment_bytes,
-                manual_activation: false,
-            },
-            consensus: self.consensus.clone(),
-            credentials: self.credentials.clone(),
-            relay: None,
         }
     }
 }
 
 impl Cluster {
-    /// Returns the settings that an application's cluster has too.
-    #[must_use]
-    pub fn to_library(&self) -> library::Cluster {
-        library::Cluster {
-            id: self.id,
-            protocol: self.protocol,
-            backup: self.backup.clone(),
-            restored_us: self.restored_us,
-            members: self.members.iter().map(Member::to_library).collect(),
-        }
-    }
-
     fn layout_hash(&self) -> Hash256 {
         let mut digest = Hasher256::new();
         if let Some(capacity) = self.agents {
@@ -197,7 +140,11 @@ impl Cluster {
             founders.sort_by_key(|founder| founder.id);
             for founder in founders {
                 let zone = founder.zone.as_deref().unwrap_or_default();
-                digest.number(founder.id.0.into()).update(&founder.key.0).update(zone.as_bytes()).update(&[0]);
+                digest.number(founder.id.0.into());
+                if let Some(key) = &founder.key {
+                    digest.update(&key.0);
+                }
+                digest.update(zone.as_bytes()).update(&[0]);
             }
         }
         for region in &self.regions.0 {
@@ -207,12 +154,5 @@ impl Cluster {
             digest.update(b"shard groups").number(shards.into());
         }
         digest.finish()
-    }
-}
-
-impl Member {
-    fn to_library(&self) -> library::Member {
-        let Self { id, peer, key, zone, role, .. } = self.clone();
-        library::Member { id, peer, key: Some(key), zone, role, certificate: None }
     }
 }

@@ -2,10 +2,12 @@
 
 use super::*;
 use crate::setup::keys::{self, ClusterPlan};
+use crate::setup::token::Operation;
 
 fn generate_node_file() -> (tempfile::TempDir, PathBuf) {
     let dir = tempfile::tempdir().unwrap();
-    let path = keys::generate(dir.path(), &ClusterPlan::default()).unwrap().remove(0);
+    let plan = ClusterPlan { port: keys::DEFAULT_SERVER_PORT, ..ClusterPlan::default() };
+    let path = keys::generate(dir.path(), &plan).unwrap().remove(0);
     (dir, path)
 }
 
@@ -45,9 +47,9 @@ fn environment_overrides_file() {
         ("CLIENT", "y"),
     ];
     let config = load_with_overrides(&path, &variables).unwrap();
-    assert!(config.node.allow_faults && config.federation.tls.api);
-    assert_eq!((config.node.listen_api.port(), config.cluster.name.as_str()), (1, "12"));
-    assert_eq!((config.consensus.snapshot_threshold, config.telemetry.sample_one_in), (Some(500), Some(7)));
+    assert!(config.server.allow_faults && config.server.tls.api);
+    assert_eq!((config.server.listen_api.port(), config.cluster.name.as_str()), (1, "12"));
+    assert_eq!((config.consensus.snapshot_threshold, config.server.telemetry.sample_one_in), (Some(500), Some(7)));
     assert_eq!(config.consensus.heartbeat, Some(Duration::from_millis(20)));
 }
 
@@ -59,6 +61,8 @@ fn invalid_override_error_names_variable() {
         ("NODE_ALLOW_FAULTS", "yes", "expected true, false"),
         ("NODE_MAX_FORMAT", "300", "300"),
         ("RELAY_URL", "ws://a:1", "set both or neither"),
+        ("RELAY_ALLOW_FAULTS", "true", "has no effect"),
+        ("CREDENTIALS_CA", "ca.crt", "remove [credentials]"),
         ("NODE_ID", "n9", "n9 is not a member"),
         ("CONSENSUS_HEARTBEAT", "50", "such as 150ms"),
         ("TELEMETRY_SAMPLE_ONE_IN", "0", "is zero"),
@@ -74,6 +78,7 @@ fn invalid_file_error_names_line() {
     let valid_text = std::fs::read_to_string(&path).unwrap();
     for (original, invalid, expected) in [
         ("data =", "date =", "unknown key `date`, expected one of `id`, `data`"),
+        ("data =", "manual_activation = true\ndata =", "has no effect"),
         ("\"raft\"", "\"zab\"", "unknown value `zab`"),
         ("\"raft\"", "raft", "quoted"),
         ("id = \"n3\"", "id = \"n2\"", "n2 is listed twice"),
@@ -94,13 +99,25 @@ fn invalid_file_error_names_line() {
     }
 }
 
+/// The file format makes these keys optional, because an application's node needs none of them.
+#[test]
+fn server_requires_its_own_keys() {
+    let (_dir, path) = generate_node_file();
+    let valid_text = std::fs::read_to_string(&path).unwrap();
+    for key in ["api", "key", "key_file", "listen_api"] {
+        std::fs::write(&path, valid_text.replacen(&format!("\n{key} ="), "\n#", 1)).unwrap();
+        let error = load_with_overrides(&path, &[]).unwrap_err();
+        assert!(error.problem.contains(&format!("`{key}` is missing")), "{error}");
+    }
+}
+
 #[test]
 fn signer_is_limited_to_operations_and_prefixes() {
     let (_dir, path) = generate_node_file();
     let key = "ab".repeat(32);
     let signers = format!("signers = [{{ subject = 'bob', key = '{key}', allow = ['set'], prefixes = ['b/'] }}]");
     std::fs::write(&path, std::fs::read_to_string(&path).unwrap() + &signers).unwrap();
-    let bob = load_with_overrides(&path, &[]).unwrap().federation.security.signers.remove(0);
+    let bob = load_with_overrides(&path, &[]).unwrap().server.security.signers.remove(0);
     assert!(bob.allows(Operation::Set, "b/1"));
     assert!(!bob.allows(Operation::Set, "a"));
     assert!(!bob.allows(Operation::Get, "b/1"));

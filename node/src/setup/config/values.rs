@@ -106,6 +106,12 @@ pub(super) fn socket_address<'de, D: Deserializer<'de>>(deserializer: D) -> Resu
     })
 }
 
+pub(super) fn optional_socket_address<'de, D: Deserializer<'de>>(
+    deserializer: D,
+) -> Result<Option<SocketAddr>, D::Error> {
+    socket_address(deserializer).map(Some)
+}
+
 pub(super) fn host_and_port<'de, D: Deserializer<'de>>(deserializer: D) -> Result<String, D::Error> {
     parse_string(deserializer, |text| match split_address(text) {
         Some(_) => Ok(text.to_owned()),
@@ -115,6 +121,10 @@ pub(super) fn host_and_port<'de, D: Deserializer<'de>>(deserializer: D) -> Resul
 
 pub(super) fn base_url<'de, D: Deserializer<'de>>(deserializer: D) -> Result<String, D::Error> {
     parse_string(deserializer, parse_base_url)
+}
+
+pub(super) fn optional_base_url<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<String>, D::Error> {
+    base_url(deserializer).map(Some)
 }
 
 pub(super) fn endpoints<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<String>, D::Error> {

@@ -1,4 +1,4 @@
-//! Renders and writes the files that `quorumscope config` generates.
+//! Renders and writes the files of a cluster.
 
 use std::fs::{self, OpenOptions};
 use std::io::Write as _;
@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use quorumscope_core::crypto::PublicKey;
 
-use super::{KeysError, SecretKey};
-use crate::setup::config::{Capacity, Cluster, Member, library, listen_address};
+use super::{KeysError, SecretKey, ServerInputs};
+use crate::setup::config::{Capacity, Cluster, Member, listen_address};
 
 /// The `lan` profile suits links up to this delay.
 const MAX_LAN_LATENCY: Duration = Duration::from_millis(20);
@@ -92,14 +92,23 @@ fn to_hex(key: &PublicKey) -> String {
 
 pub(super) fn render_cluster(cluster: &Cluster) -> String {
     let Cluster { id, name, protocol, backup, restored_us, agents, shards, regions, members, .. } = cluster;
-    let mut text = format!("[cluster]\nid = \"{id:016x}\"\nname = {}\nprotocol = \"{protocol}\"\n", quoted(name));
+    let mut text = format!("[cluster]\nid = \"{id:016x}\"\n");
+    if !name.is_empty() {
+        text += &format!("name = {}\n", quoted(name));
+    }
+    text += &format!("protocol = \"{protocol}\"\n");
     if let Some(key) = &cluster.client_authority {
         text += &format!("client_authority = \"{}\"\n", to_hex(key));
     }
     if cluster.signed_writes_only {
         text += "signed_writes_only = true\n";
     }
-    text += &render_restore_settings(backup.as_deref(), *restored_us);
+    if let Some(backup) = backup {
+        text += &format!("backup = {}\n", quoted(backup));
+    }
+    if let Some(restored_us) = restored_us {
+        text += &format!("restored_us = {restored_us}\n");
+    }
     if let Some(shards) = shards {
         text += &format!("shards = {shards}\n");
     }
@@ -109,32 +118,66 @@ pub(super) fn render_cluster(cluster: &Cluster) -> String {
     if let Some(Capacity { cpu_milli, memory_mib }) = agents {
         text += &format!("\n[cluster.agents]\ncpu_milli = {cpu_milli}\nmemory_mib = {memory_mib}\n");
     }
-    for Member { id, peer, api, key, zone, role } in members {
-        let zone_line = zone.as_deref().map(|zone| format!("zone = {}\n", quoted(zone))).unwrap_or_default();
-        text += &format!("\n[[cluster.member]]\nid = \"{id}\"\npeer = \"{peer}\"\napi = \"{api}\"\n");
-        text += &format!("key = \"{}\"\n{zone_line}role = \"{}\"\n", to_hex(key), role.name());
+    for member in members {
+        text += &format!("\n[[cluster.member]]\nid = \"{}\"\npeer = \"{}\"\n", member.id, member.peer);
+        text += &render_api_and_key(member);
+        if let Some(zone) = &member.zone {
+            text += &format!("zone = {}\n", quoted(zone));
+        }
+        text += &format!("role = \"{}\"\n", member.role.name());
     }
     text
 }
 
-/// The lines of a `[cluster]` section that describe its restore, if there was one.
-fn render_restore_settings(backup: Option<&str>, restored_us: Option<u64>) -> String {
+fn render_api_and_key(member: &Member) -> String {
     let mut text = String::new();
-    if let Some(backup) = backup {
-        text += &format!("backup = {}\n", quoted(backup));
+    if let Some(api) = &member.api {
+        text += &format!("api = \"{api}\"\n");
     }
-    if let Some(restored_us) = restored_us {
-        text += &format!("restored_us = {restored_us}\n");
+    if let Some(key) = &member.key {
+        text += &format!("key = \"{}\"\n", to_hex(key));
     }
     text
 }
 
-pub(super) fn render_node(
-    whole_cluster: &Cluster,
-    member: &Member,
-    token_key: &PublicKey,
-    latency: Option<Duration>,
-) -> String {
+pub(super) fn render_node(whole_cluster: &Cluster, member: &Member, server: Option<&ServerInputs>) -> String {
+    let (reference, own_settings) = match server {
+        Some(server) => ("docs/reference/node-configuration.md", render_server_settings(whole_cluster, member, server)),
+        None => ("The documentation of quorumscope_node::Config", render_application_settings(member)),
+    };
+    format!(
+        r#"# Paths are relative to this file. {reference} lists every key.
+
+{cluster}
+[node]
+id = "{id}"
+data = "data"
+{own_settings}"#,
+        cluster = render_cluster(whole_cluster),
+        id = member.id,
+    )
+}
+
+/// The rest of an application's `[node]` section, and the sections after it.
+fn render_application_settings(member: &Member) -> String {
+    format!(
+        r#"listen_peer = "{peer}"
+
+[consensus]
+profile = "lan"
+
+[credentials]
+ca = "ca.crt"
+certificate = "node.crt"
+key = "node.key"
+"#,
+        peer = listen_address(&member.peer),
+    )
+}
+
+/// The rest of a server's `[node]` section, and the sections after it.
+fn render_server_settings(whole_cluster: &Cluster, member: &Member, server: &ServerInputs) -> String {
+    let ServerInputs { token_key, latency } = server;
     // A region's own groups do not use the delayed links.
     let uses_delayed_links = whole_cluster.regions.gateway_of(member.id).is_none_or(|gateway| gateway == member.id);
     let profile =
@@ -144,13 +187,7 @@ pub(super) fn render_node(
         _ => format!("emulated_latency = \"{}us\"\n", latency.as_micros()),
     });
     format!(
-        r#"# Paths are relative to this file. docs/reference/node-configuration.md lists every key.
-
-{cluster}
-[node]
-id = "{id}"
-data = "data"
-key_file = "node.key"
+        r#"key_file = "node.key"
 listen_peer = "{peer}"
 listen_api = "{api}"
 {latency}
@@ -165,18 +202,16 @@ api = {tls}
 [federation.security]
 token_key = "{token_key}"
 "#,
-        cluster = render_cluster(whole_cluster),
-        id = member.id,
         peer = listen_address(&member.peer),
-        api = listen_address(member.api.rsplit('/').next().unwrap_or_default()),
+        api = listen_address(member.api_address().unwrap_or_default()),
         latency = latency.unwrap_or_default(),
-        tls = member.api.starts_with("https:"),
+        tls = member.api_uses_tls(),
         token_key = to_hex(token_key),
     )
 }
 
 pub(super) fn render_client(cluster: &Cluster) -> String {
-    let endpoints: Vec<_> = cluster.members.iter().map(|member| quoted(&member.api)).collect();
+    let endpoints: Vec<_> = cluster.members.iter().filter_map(|member| member.api.as_deref()).map(quoted).collect();
     let mut text = format!("endpoints = [{}]\ntoken_file = \"admin.token\"\nca = \"ca.crt\"\n", endpoints.join(", "));
     if cluster.client_authority.is_some() {
         text += &render_trust(cluster);
@@ -204,47 +239,6 @@ voters = [{voters}]
     )
 }
 
-pub(super) fn render_trusted_replica(Member { id, api, key, .. }: &Member) -> String {
-    format!("\n[[trust.replica]]\nid = \"{id}\"\napi = \"{api}\"\nkey = \"{}\"\n", to_hex(key))
-}
-
-pub(super) fn render_library_cluster(cluster: &library::Cluster) -> String {
-    let library::Cluster { id, protocol, backup, restored_us, members } = cluster;
-    let mut text = format!("[cluster]\nid = \"{id:016x}\"\nprotocol = \"{protocol}\"\n");
-    text += &render_restore_settings(backup.as_deref(), *restored_us);
-    for library::Member { id, peer, key, zone, role, .. } in members {
-        text += &format!("\n[[cluster.member]]\nid = \"{id}\"\npeer = \"{peer}\"\nrole = \"{}\"\n", role.name());
-        if let Some(key) = key {
-            text += &format!("key = \"{}\"\n", to_hex(key));
-        }
-        if let Some(zone) = zone {
-            text += &format!("zone = {}\n", quoted(zone));
-        }
-    }
-    text
-}
-
-pub(super) fn render_library_node(config: &library::Config) -> String {
-    format!(
-        r#"# Paths are relative to this file. The documentation of quorumscope_node::Config lists every key.
-
-{cluster}
-[node]
-id = "{id}"
-data = "data"
-listen_peer = "{listen_peer}"
-
-[consensus]
-profile = "{profile}"
-
-[credentials]
-ca = "ca.crt"
-certificate = "node.crt"
-key = "node.key"
-"#,
-        cluster = render_library_cluster(&config.cluster),
-        id = config.node.id,
-        listen_peer = config.node.listen_peer,
-        profile = config.consensus.profile.name(),
-    )
+pub(super) fn render_trusted_replica(member: &Member) -> String {
+    format!("\n[[trust.replica]]\nid = \"{}\"\n{}", member.id, render_api_and_key(member))
 }

@@ -2,17 +2,23 @@
 
 use tokio::net::{TcpListener, TcpStream};
 
+use super::clients::ADMIN_LIFETIME;
 use super::*;
-use crate::setup::config::{ClientConfig, NodeConfig};
+use crate::setup::config::{Capacity, ClientConfig, NodeConfig};
 use crate::setup::tls;
+use crate::setup::token::{Capability, Operation};
 
 fn load(path: &Path) -> NodeConfig {
     NodeConfig::load_with(path, []).unwrap()
 }
 
+fn server_plan() -> ClusterPlan {
+    ClusterPlan { port: DEFAULT_SERVER_PORT, ..ClusterPlan::default() }
+}
+
 fn federation_plan(names: &[&str]) -> ClusterPlan {
     let regions = Regions(names.iter().map(|name| (*name).into()).collect());
-    ClusterPlan { regions, agents: Some(Capacity { cpu_milli: 1, memory_mib: 1 }), ..ClusterPlan::default() }
+    ClusterPlan { regions, agents: Some(Capacity { cpu_milli: 1, memory_mib: 1 }), ..server_plan() }
 }
 
 #[test]
@@ -41,21 +47,15 @@ fn generate_assigns_host_ports_zone_and_role() {
     let hosts = ["a.example", "10.0.0.2", "fd00::3"].map(String::from);
     let zones = ["x", "y"].map(String::from);
     let latency = Some(Duration::from_millis(40));
-    let plan = ClusterPlan {
-        nodes: 2,
-        observers: 1,
-        hosts: hosts.into(),
-        zones: zones.into(),
-        latency,
-        ..ClusterPlan::default()
-    };
+    let plan =
+        ClusterPlan { nodes: 2, observers: 1, hosts: hosts.into(), zones: zones.into(), latency, ..server_plan() };
     let config = load(&generate(dir.path(), &plan).unwrap()[2]);
 
     let member = config.cluster.member(NodeId(3)).unwrap();
-    assert_eq!((member.peer.as_str(), member.api.as_str()), ("[fd00::3]:7203", "https://[fd00::3]:7103"));
+    assert_eq!((member.peer.as_str(), member.api.as_deref().unwrap()), ("[fd00::3]:7203", "https://[fd00::3]:7103"));
     assert_eq!((member.zone.as_deref(), member.role), (Some("x"), InitialRole::Observer));
-    assert_eq!((config.node.listen_api.to_string().as_str(), config.node.emulated_latency), ("[::]:7103", latency));
-    assert!(config.federation.tls.api && config.consensus.profile.name() == "wan");
+    assert_eq!((config.server.listen_api.to_string().as_str(), config.server.emulated_latency), ("[::]:7103", latency));
+    assert!(config.server.tls.api && config.consensus.profile.name() == "wan");
     assert!(matches!(add_node(dir.path(), None, None, None), Err(KeysError::Input(_))), "no host is shared");
 }
 
@@ -64,7 +64,7 @@ fn generate_assigns_host_ports_zone_and_role() {
 fn secret_files_are_readable_only_by_owner() {
     use std::os::unix::fs::PermissionsExt as _;
     let dir = tempfile::tempdir().unwrap();
-    generate(dir.path(), &ClusterPlan::default()).unwrap();
+    generate(dir.path(), &server_plan()).unwrap();
     for name in ["ca.key", "token.key", "admin.token", "n2/node.key"] {
         assert_eq!(dir.path().join(name).metadata().unwrap().permissions().mode() & 0o777, 0o600, "{name}");
     }
@@ -73,7 +73,7 @@ fn secret_files_are_readable_only_by_owner() {
 #[test]
 fn existing_file_or_invalid_plan_writes_nothing() {
     let dir = tempfile::tempdir().unwrap();
-    let plan = ClusterPlan::default;
+    let plan = server_plan;
     for invalid_plan in [
         ClusterPlan { nodes: 0, ..plan() },
         ClusterPlan { nodes: u16::MAX, observers: u16::MAX, ..plan() },
@@ -100,7 +100,7 @@ fn existing_file_or_invalid_plan_writes_nothing() {
 #[test]
 fn add_never_reuses_node_id() {
     let dir = tempfile::tempdir().unwrap();
-    generate(dir.path(), &ClusterPlan::default()).unwrap();
+    generate(dir.path(), &server_plan()).unwrap();
     std::fs::remove_dir_all(add_node(dir.path(), None, None, None).unwrap().parent().unwrap()).unwrap();
     let config = load(&add_node(dir.path(), None, Some("z"), None).unwrap());
     assert_eq!((config.node.id, config.node.listen_peer.port()), (NodeId(5), 7205));
@@ -113,9 +113,8 @@ fn add_never_reuses_node_id() {
 #[test]
 fn admin_and_issued_tokens_verify() {
     let dir = tempfile::tempdir().unwrap();
-    let config = load(&generate(dir.path(), &ClusterPlan::default()).unwrap()[0]);
-    let verify =
-        |token: &str| Capability::verify(token, &config.federation.security.token_key, config.cluster.id, now_s());
+    let config = load(&generate(dir.path(), &server_plan()).unwrap()[0]);
+    let verify = |token: &str| Capability::verify(token, &config.server.security.token_key, config.cluster.id, now_s());
     let admin = ClientConfig::load(dir.path().join("client.toml")).unwrap().token().unwrap().unwrap();
     assert!(Operation::ALL.into_iter().all(|operation| verify(&admin).unwrap().allows(operation, "any")));
 
@@ -129,8 +128,8 @@ fn admin_and_issued_tokens_verify() {
 fn startup_rejects_certificate_of_other_node_or_ca() {
     let dir = tempfile::tempdir().unwrap();
     let other_dir = tempfile::tempdir().unwrap();
-    let path = generate(dir.path(), &ClusterPlan::default()).unwrap().remove(0);
-    generate(other_dir.path(), &ClusterPlan::default()).unwrap();
+    let path = generate(dir.path(), &server_plan()).unwrap().remove(0);
+    generate(other_dir.path(), &server_plan()).unwrap();
     for (file, expected) in [
         (dir.path().join("n2/node.crt"), "does not name n1."),
         (other_dir.path().join("n1/node.crt"), "UnknownIssuer"),
@@ -145,7 +144,7 @@ fn startup_rejects_certificate_of_other_node_or_ca() {
 #[tokio::test]
 async fn rest_client_verifies_host_name() {
     let dir = tempfile::tempdir().unwrap();
-    let plan = ClusterPlan { hosts: vec!["db.example".into()], ..ClusterPlan::default() };
+    let plan = ClusterPlan { hosts: vec!["db.example".into()], ..server_plan() };
     let acceptor = load(&generate(dir.path(), &plan).unwrap()[0]).api_acceptor().unwrap().unwrap();
     let connector = tls::connector(&dir.path().join("ca.crt")).unwrap();
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();

@@ -46,8 +46,8 @@ async fn daemon_records_count_from_relay_epoch() {
     let token_file = directory.path().join("relay.token");
     std::fs::write(&token_file, test_tokens().node).unwrap();
     let mut config = first_node_config(directory.path());
-    config.relay.url = Some(format!("ws://{}/peer", listener.local_addr().unwrap()));
-    config.relay.token_file = Some(token_file);
+    config.server.relay.url = Some(format!("ws://{}/peer", listener.local_addr().unwrap()));
+    config.server.relay.token_file = Some(token_file);
     config.node.segment_bytes = Some(1 << 20);
     let cluster = Daemon::describe(&config);
     Daemon::init(&config).unwrap();

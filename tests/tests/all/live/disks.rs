@@ -56,8 +56,8 @@ async fn watched_daemons_are_read_only() {
     std::fs::write(dir.path().join("relay.token"), test_tokens().node).unwrap();
     let mut daemons = Vec::new();
     for mut config in configs {
-        config.relay.url = Some(relay.peer_url());
-        config.relay.token_file = Some(dir.path().join("relay.token"));
+        config.server.relay.url = Some(relay.peer_url());
+        config.server.relay.token_file = Some(dir.path().join("relay.token"));
         config.node.segment_bytes = Some(1 << 20);
         Daemon::init(&config).unwrap();
         daemons.push(Daemon::start(config).await.unwrap());

@@ -27,5 +27,6 @@ pub(crate) fn applicant(
     let kind = if member.role == InitialRole::Voter { NodeKind::Voter } else { NodeKind::Observer };
     let zone = zone_id(member.zone.as_deref().unwrap_or_default());
     let capacity = Resources { cpu_milli, memory_mib };
-    Applicant { node: member.id, key: member.key, profile: NodeProfile { zone, kind, capacity }, permissions }
+    let key = member.key.expect("a server's configuration lists each member's key");
+    Applicant { node: member.id, key, profile: NodeProfile { zone, kind, capacity }, permissions }
 }

@@ -55,7 +55,7 @@ impl Fixture {
             for (member, listener) in config.cluster.members.iter_mut().zip(&listeners) {
                 member.peer = listener.local_addr().unwrap().to_string();
             }
-            config.node.listen_api.set_port(0);
+            config.server.listen_api.set_port(0);
             config.node.listen_peer.set_port(0);
             config.node.segment_bytes = Some(64 << 10);
             config

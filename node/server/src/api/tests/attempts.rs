@@ -33,7 +33,7 @@ async fn rejected_requests_commit_and_leak_nothing() {
     assert!(log.contains(r#""request":"Snapshot","outcome":"done""#), "{log}");
 
     // The log contains no token, key or value.
-    let key_file = std::fs::read_to_string(&cluster.configs[0].node.key_file).unwrap();
+    let key_file = cluster.configs[0].credentials.key_pem();
     let token_parts = tokens.iter().chain([&cluster.admin]).flat_map(|token| token.split('.'));
     for secret in token_parts.chain(["secret-key", "secret-value", key_file.lines().nth(1).unwrap()]) {
         assert!(!log.contains(secret), "{secret} is in {log}");
@@ -125,7 +125,7 @@ async fn signed_proposal_resists_replay_and_tampering() {
     let prefixes = vec!["app/".to_owned()];
     let signer = Signer { subject, key: key.public(), allow, prefixes };
     let with_signer = |config: &mut quorumscope_node::setup::config::NodeConfig| {
-        config.federation.security.signers = vec![signer.clone()]
+        config.server.security.signers = vec![signer.clone()]
     };
     let cluster = Cluster::start(1, ProtocolKind::Raft, with_signer).await;
     cluster.wait_for_leader().await;

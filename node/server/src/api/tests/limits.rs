@@ -66,9 +66,9 @@ async fn stalled_and_invalid_requests_close_connection() {
         (address, put_head.clone(), ""),
         (address, format!("{put_head}Content-Length: 2\r\n\r\n1"), "HTTP/1.1 408"),
         (address, "GET /openapi.json HTTP/1.1\r\n\r\n".into(), "HTTP/1.1 200"),
-        (cluster.configs[0].node.listen_api, "\0\0\0\r\n\r\n".into(), "HTTP/1.1 400"),
-        (cluster.configs[0].node.listen_api, format!("{put_head}Padding: {}", "p".repeat(80 << 10)), "HTTP/1.1 431"),
-        (cluster.configs[0].node.listen_api, oversized_chunk, "HTTP/1.1 413"),
+        (cluster.configs[0].server.listen_api, "\0\0\0\r\n\r\n".into(), "HTTP/1.1 400"),
+        (cluster.configs[0].server.listen_api, format!("{put_head}Padding: {}", "p".repeat(80 << 10)), "HTTP/1.1 431"),
+        (cluster.configs[0].server.listen_api, oversized_chunk, "HTTP/1.1 413"),
     ];
     for (address, request, expected) in attempts {
         let response = read_until_closed(&mut connect_and_send(address, &request).await).await;

@@ -99,7 +99,7 @@ impl Cluster {
     }
 
     fn url(&self, node: usize) -> &str {
-        &self.configs[node].cluster.members[node].api
+        self.configs[node].cluster.members[node].api.as_deref().unwrap()
     }
 
     fn client(&self) -> Client {

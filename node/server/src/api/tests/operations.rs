@@ -16,8 +16,9 @@ use quorumscope_node::setup::token::Operation;
 #[tokio::test]
 async fn key_operations_work_over_tls() {
     let cluster = Cluster::start(1, ProtocolKind::Raft, |config| {
-        config.federation.tls.api = true;
-        config.cluster.members[0].api = config.cluster.members[0].api.replace("http:", "https:");
+        config.server.tls.api = true;
+        let api = config.cluster.members[0].api.as_mut().unwrap();
+        *api = api.replace("http:", "https:");
     });
     let cluster = cluster.await;
     let mut client = cluster.client();
@@ -50,7 +51,7 @@ async fn write_applies_once_after_lost_response() {
     cluster.wait_for_leader().await;
     // The first endpoint is a proxy that closes the connection instead of forwarding a write's response.
     let proxy = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let node = cluster.configs[0].node.listen_api;
+    let node = cluster.configs[0].server.listen_api;
     let endpoints = vec![format!("http://{}", proxy.local_addr().unwrap()), cluster.url(0).into()];
     let lost_response = tokio::spawn(async move {
         let (mut from_client, mut to_client) = proxy.accept().await.unwrap().0.into_split();
@@ -135,7 +136,7 @@ async fn requested_snapshot_waits_for_running_snapshot() {
 #[tokio::test]
 async fn health_tracks_admin_operations_and_faults() {
     let mut cluster = Cluster::start_in_format(16, 3, ProtocolKind::Raft, |config| {
-        config.node.allow_faults = true;
+        config.server.allow_faults = true;
         config.node.max_format = config.node.max_format.or((config.node.id.0 == 3).then_some(16));
     })
     .await;

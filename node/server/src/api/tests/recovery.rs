@@ -122,7 +122,7 @@ async fn restarted_follower_catches_up_before_ready() {
     client.set("missed", "1", None).await.unwrap();
 
     // The follower restarts with a slow disk, and has the missed write once it is ready.
-    cluster.configs[follower].node.allow_faults = true;
+    cluster.configs[follower].server.allow_faults = true;
     cluster.daemons[follower] = Some(Daemon::start(cluster.configs[follower].clone()).await.unwrap());
     cluster.request(follower, "PUT /faults", r#"{"disk_delay_ms":200}"#).await;
     wait_until(async || cluster.request(follower, "GET /ready", "").await.status == 200).await;

@@ -76,7 +76,7 @@ fn describe_image<H: StorableState + Debug>(config: &NodeConfig) -> Vec<String> 
 
 fn describe_backup(config: &NodeConfig, backup_file: &[u8]) -> Vec<String> {
     let (protocol, snapshot) = backup::decode(backup_file).expect(FORMAT_CHANGED);
-    let trust = TrustAnchor { cluster: config.cluster.to_library(), voters: None };
+    let trust = TrustAnchor { cluster: config.cluster.clone(), voters: None };
     let verified = backup::verify(backup_file, protocol.is_byzantine().then_some(&trust)).expect(FORMAT_CHANGED);
     vec![format!("backup of {protocol}: {verified:?}"), describe_state(Sessions::<KeyValue>::default(), &snapshot)]
 }

@@ -39,7 +39,8 @@ async fn otlp_exports_prometheus_metrics_and_spans() {
     let (items, mut received) = mpsc::channel::<(String, Value)>(1_024);
     let check = async {
         let cluster = Cluster::start(1, ProtocolKind::Raft, |config| {
-            (config.telemetry.otlp_endpoint, config.telemetry.sample_one_in) = (Some(endpoint.clone()), Some(1));
+            (config.server.telemetry.otlp_endpoint, config.server.telemetry.sample_one_in) =
+                (Some(endpoint.clone()), Some(1));
         });
         let cluster = cluster.await;
         let index = cluster.client().set("x", "1", None).await.unwrap().index;

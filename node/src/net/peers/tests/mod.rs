@@ -36,7 +36,8 @@ struct TestNode {
 impl Fixture {
     fn new() -> Self {
         let dir = tempfile::tempdir().unwrap();
-        keys::generate(dir.path(), &ClusterPlan { zones: vec!["a".into(), "b".into()], ..ClusterPlan::default() })
+        let zones = vec!["a".into(), "b".into()];
+        keys::generate(dir.path(), &ClusterPlan { zones, port: keys::DEFAULT_SERVER_PORT, ..ClusterPlan::default() })
             .unwrap();
         Self { dir, listeners: (0..4).map(|_| bind_listener()).collect() }
     }

@@ -159,7 +159,7 @@ async fn emulated_latency_applies_only_across_zones() {
     let fixture = Fixture::new();
     let mut config = fixture.config(N1);
     let latency = Duration::from_millis(100);
-    config.emulated_latency = Some(latency);
+    config.server.as_mut().unwrap().emulated_latency = Some(latency);
     let n1 = fixture.start_with(&config, new_hello(&config, 1));
     let mut other_zone = fixture.start(N2, 1);
     let same_zone = fixture.start(NodeId(3), 1);

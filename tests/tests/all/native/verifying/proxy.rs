@@ -82,7 +82,7 @@ impl Proxy {
     }
 
     pub fn upstream(&self) -> &str {
-        &self.n1_config.cluster.members[0].api
+        self.n1_config.cluster.members[0].api.as_deref().unwrap()
     }
 
     async fn serve(self: Arc<Self>, mut stream: BufReader<TcpStream>) -> Option<()> {

@@ -74,7 +74,7 @@ impl Nodes {
         let mut nodes = Self { running: Vec::new(), configs: Vec::new(), admin, dir };
         for file in files {
             let mut config = NodeConfig::load_with(file, []).unwrap();
-            (config.node.segment_bytes, config.node.allow_faults) = (Some(1 << 20), true);
+            (config.node.segment_bytes, config.server.allow_faults) = (Some(1 << 20), true);
             config.consensus.request_timeout = Some(TIMEOUT);
             config.consensus.election_timeout = Some(Duration::from_millis(if plan.nodes == 1 { 150 } else { 400 }));
             adjust(&mut config);
@@ -92,7 +92,7 @@ impl Nodes {
     }
 
     pub fn url(&self, node: usize) -> &str {
-        &self.configs[node].cluster.members[node].api
+        self.configs[node].cluster.members[node].api.as_deref().unwrap()
     }
 
     /// Sends `line`, such as `GET /kv/x`, with the admin token.

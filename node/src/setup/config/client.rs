@@ -1,13 +1,33 @@
-//! The `[trust]` section of `client.toml`: the replicas whose signatures a verifying client accepts.
+//! The format of `client.toml`.
+
+use std::path::{Path, PathBuf};
 
 use quorumscope_core::crypto::{Ed25519Ring, Identity, PublicKey};
 use quorumscope_core::replica::receipt::TrustedVoters;
 use quorumscope_core::types::NodeId;
 use serde::Deserialize;
 
-use super::{ProtocolKind, values};
+use super::read::{self, Source};
+use super::{ConfigError, ProtocolKind, values};
 
-/// The `[trust]` section.
+/// The contents of `client.toml`. Relative paths are resolved against the file's directory.
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct ClientConfig {
+    /// The nodes' base URLs, without a trailing slash. At least one is required.
+    #[serde(deserialize_with = "values::endpoints")]
+    pub endpoints: Vec<String>,
+    /// The file that holds the token.
+    pub token_file: Option<PathBuf>,
+    /// The cluster's CA certificate, for `https` endpoints and for the keys of new replicas.
+    pub ca: Option<PathBuf>,
+    /// The file that holds the credential, with which a verifying client signs its requests.
+    pub credential_file: Option<PathBuf>,
+    /// The replicas of a Byzantine cluster. If set, the client verifies responses.
+    pub trust: Option<Trust>,
+}
+
+/// The `[trust]` section: the replicas whose signatures a verifying client accepts.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Trust {
@@ -38,6 +58,31 @@ pub struct TrustedReplica {
     pub api: String,
     /// The replica's Ed25519 public key.
     pub key: PublicKey,
+}
+
+impl ClientConfig {
+    /// Loads a `client.toml`.
+    ///
+    /// # Errors
+    /// Fails if the file is unreadable, a key is unknown or a value is invalid.
+    pub fn load(path: impl AsRef<Path>) -> Result<Self, ConfigError> {
+        let source = Source::read(path.as_ref(), [])?;
+        let mut config: Self = source.parse()?;
+        source.resolve_paths(config.token_file.iter_mut().chain(&mut config.ca).chain(&mut config.credential_file));
+        if let Some(trust) = &config.trust {
+            trust.anchor().map_err(|problem| source.error_at_key("trust", problem))?;
+        }
+        Ok(config)
+    }
+
+    /// Reads the token from `token_file`, if that is set.
+    ///
+    /// # Errors
+    /// Fails if the file is unreadable.
+    pub fn token(&self) -> Result<Option<String>, ConfigError> {
+        let Some(path) = &self.token_file else { return Ok(None) };
+        Ok(Some(read::read_text(path)?.trim().to_owned()))
+    }
 }
 
 impl Trust {
