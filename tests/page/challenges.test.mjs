@@ -314,7 +314,7 @@ test("the lessons lead to the challenges", async ({ lab, page }) => {
       };
       Object.assign(window, { setTimeout: delayed });
     },
-    Number(readFileSync(join(ROOT, "web/src/app/address.rs"), "utf8").match(/WRITE_DELAY_MS: i32 = (\d+)/)[1]),
+    Number(readFileSync(join(ROOT, "web/src/share/address.rs"), "utf8").match(/WRITE_DELAY_MS: i32 = (\d+)/)[1]),
   );
   await lab.visit(`#learn=stale-read/${pages}`);
   await page.getByTestId("choice-0").click();

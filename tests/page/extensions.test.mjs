@@ -1,4 +1,4 @@
-// The switches for Pre-Vote and CheckQuorum. The native tests of `web/src/model/extensions.rs` check their effects.
+// The switches for Pre-Vote and CheckQuorum. The native tests of `web/src/rules/extensions` check their effects.
 
 import { expect, test } from "../browser/fixtures.mjs";
 

@@ -1,4 +1,4 @@
-// Tests the pace of the live view. The durations are tested in virtual time, in web/src/model/live/pacing_tests.rs.
+// Tests the pace of the live view. The durations are tested in virtual time, in web/src/live/tests.rs.
 
 import { relative } from "node:path";
 import { DESKTOP, PHONE, axe, expect, onScreens, test } from "../browser/fixtures.mjs";

@@ -1,5 +1,5 @@
 // Tests that the screens keep their state apart, and that options combine with every link. The native tests of
-// `web/src/app/address` cover many more sequences.
+// `web/src/share` cover many more sequences.
 
 import { expect, test } from "../browser/fixtures.mjs";
 

@@ -123,7 +123,7 @@ onScreens([{ ...dark(PHONE), viewport: { width: 853, height: 480 } }], () => {
   });
 });
 
-/** Checks the picture's minimum size in its own pixels. The tests in `web/src/scene` assume these sizes. */
+/** Checks the picture's minimum size in its own pixels. The tests in `web/src/cluster_ring` assume these sizes. */
 async function expectPictureSize(page, width, height) {
   const picture = page.locator(".picture");
   await expect.poll(() => picture.evaluate(({ clientWidth }) => clientWidth)).toBeGreaterThanOrEqual(width);

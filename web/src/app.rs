@@ -1,48 +1,38 @@
 //! The root component, which connects the model, the source and the child components.
 //!
 //! `App` owns the model, passes actions to its reducer and executes the resulting effects. It requests animation frames
-//! only during playback. `address` handles links, and `caption` renders the caption and notices.
+//! only during playback. `shell` connects the header and the tool bar, and `stage` the pictures of a run. Each feature
+//! adds its own methods to `App` in its module `app`.
 
 use quorumscope_core::types::RecordId;
 use web_sys::Element;
 use yew::prelude::*;
 
+use crate::checks::view::{ChecksProps, checks};
+use crate::clients::view::{ClientsProps, clients};
+use crate::debugger::model::Tab;
+use crate::editor::model::EditAction;
+use crate::glossary::view::Glossary;
 use crate::js::{self, FrameTimes, SizeWatch};
-use crate::link::Target;
-use crate::model::editor::EditAction;
-use crate::model::editor::logs::LogEdit;
+use crate::log_editor::model::LogEdit;
 use crate::model::selection::{Selection, Sheet, Views};
-use crate::model::stepper::Tab;
-use crate::model::trace::Trace;
 use crate::model::{Action, Effect, Model, Notice, Screen};
 use crate::parts::click_handler;
-use crate::parts::forms::{ChecksProps, ClientsProps, checks, clients};
-use crate::parts::glossary::Glossary;
 use crate::parts::part::memoized;
-use crate::parts::timeline::TimelineBar;
-use crate::parts::{guide, inspector, log_editor};
 use crate::scene::layout::Size;
 use crate::scene::motion::Pace;
 use crate::scene::viewport::Viewport;
+use crate::share::address::{self, Address, BrowserHistory};
+use crate::share::link::Target;
 use crate::shared::Shared;
-use crate::source::{Response, Source, live, worker};
-use crate::words::{notice, regions};
+use crate::source::{Response, Source, worker};
+use crate::text::regions;
+use crate::timeline::view::TimelineBar;
+use crate::traces::model::Trace;
+use crate::{challenge, compare, embed, inspector, lesson, live, log_editor, notice, paper_figures, traces};
 
-mod address;
-mod breaking;
-mod caption;
-mod challenge;
-mod embed;
-mod files;
-mod home;
-mod learn;
-mod pair;
-mod panels;
-mod picture;
 mod shell;
-mod stepper;
-
-use address::{Address, BrowserHistory};
+mod stage;
 
 /// The storage key of the learner's progress in each lesson.
 const PROGRESS_KEY: &str = "quorumscope.lessons";
@@ -60,53 +50,53 @@ fn pace_for(reduces_motion: bool) -> Pace {
 
 /// The root component.
 pub struct App {
-    model: Model,
+    pub(crate) model: Model,
     source: Box<dyn Source>,
-    on_action: Callback<Action>,
+    pub(crate) on_action: Callback<Action>,
     /// The action callbacks of the two runs in a side-by-side comparison.
-    side_callbacks: [Callback<Action>; 2],
+    pub(crate) side_callbacks: [Callback<Action>; 2],
     /// The action callback of the first screen's picture and timeline.
-    on_home: Callback<Action>,
-    on_reseed: Callback<Option<u64>>,
-    on_file: Callback<web_sys::File>,
+    pub(crate) on_home: Callback<Action>,
+    pub(crate) on_reseed: Callback<Option<u64>>,
+    pub(crate) on_file: Callback<web_sys::File>,
     /// The number of trace files that the page has started to read.
-    read_count: u32,
+    pub(crate) read_count: u32,
     /// The element that holds the picture of the cluster.
-    picture_ref: NodeRef,
-    timeline_ref: NodeRef,
-    stage_ref: NodeRef,
+    pub(crate) picture_ref: NodeRef,
+    pub(crate) timeline_ref: NodeRef,
+    pub(crate) stage_ref: NodeRef,
     window_size: Size,
-    picture_size: Size,
-    timeline_width: f64,
-    stage_width: f64,
+    pub(crate) picture_size: Size,
+    pub(crate) timeline_width: f64,
+    pub(crate) stage_width: f64,
     stage_height: f64,
     size_watches: Vec<SizeWatch>,
-    picture_watch: Option<(Element, SizeWatch)>,
+    pub(crate) picture_watch: Option<(Element, SizeWatch)>,
     /// The stage element that `size_watches` observes.
     watched_stage: Option<Element>,
     address: Address<BrowserHistory>,
     /// Set if the page runs inside a `<quorum-scope>` element.
-    embedding: Option<embed::Embedding>,
+    pub(crate) embedding: Option<embed::app::Embedding>,
     /// The selector of the element to focus after the next render.
-    pending_focus: Option<&'static str>,
+    pub(crate) pending_focus: Option<&'static str>,
     /// The lesson layout at the last render.
-    last_lesson_layout: Option<learn::LessonLayout>,
+    pub(crate) last_lesson_layout: Option<lesson::app::LessonLayout>,
     /// Whether to scroll to a question's answer after the next render.
     reveal_answer: bool,
     /// The scenario list's filter text and highlighted index at the last render.
     last_list_state: Option<(String, usize)>,
     /// The debugger's step, row and tab at the last render.
-    revealed_rule: (Option<RecordId>, Option<usize>, Tab),
+    pub(crate) revealed_rule: (Option<RecordId>, Option<usize>, Tab),
     /// The element of the help dialog into which the symbol legend is rendered.
-    legend_container: Option<Element>,
+    pub(crate) legend_container: Option<Element>,
     focus: js::focus::Focus,
     frame_times: Shared<FrameTimes>,
     is_frame_requested: bool,
     last_frame_ms: Option<f64>,
     /// The notice after the previous update.
-    last_notice: Option<Notice>,
+    pub(crate) last_notice: Option<Notice>,
     /// Counts the changes of the notice, so that a timer dismisses only the notice for which it was started.
-    notice_number: u32,
+    pub(crate) notice_number: u32,
 }
 
 /// Messages of the root component.
@@ -134,7 +124,7 @@ pub enum Message {
     /// The user has supplied a file.
     File(web_sys::File),
     /// The file has been read.
-    FileRead(files::ReadId, Result<Trace, String>),
+    FileRead(traces::app::ReadId, Result<Trace, String>),
     /// Reruns the scenario with this seed, or with the next seed if `None`.
     Reseed(Option<u64>),
     /// The preference for reduced motion has changed.
@@ -164,9 +154,9 @@ impl Component for App {
         let on_action = context.link().callback(Message::Action);
         let respond: Callback<Response> = on_action.reform(Action::Response);
         // Any site may frame an embedded page, so it must never reach live nodes.
-        let attachment = if host.is_some() { None } else { live::Attachment::from_url() };
+        let attachment = if host.is_some() { None } else { live::source::Attachment::from_url() };
         let source: Box<dyn Source> = match attachment {
-            Some(attachment) => Box::new(live::LiveSource::open(attachment, respond)),
+            Some(attachment) => Box::new(live::source::LiveSource::open(attachment, respond)),
             None => worker::open(context.props(), respond),
         };
 
@@ -176,8 +166,8 @@ impl Component for App {
             on_reseed: context.link().callback(Message::Reseed),
             on_file: context.link().callback(Message::File),
             read_count: 0,
-            side_callbacks: pair::side_callbacks(context.link()),
-            on_home: crate::home::picture_callback(on_action.clone()),
+            side_callbacks: compare::app::side_callbacks(context.link()),
+            on_home: crate::home::view::picture_callback(on_action.clone()),
             on_action,
             picture_ref: NodeRef::default(),
             timeline_ref: NodeRef::default(),
@@ -191,7 +181,7 @@ impl Component for App {
             picture_watch: None,
             watched_stage: None,
             address: Address::default(),
-            embedding: host.cloned().map(embed::Embedding::new),
+            embedding: host.cloned().map(embed::app::Embedding::new),
             pending_focus: None,
             last_lesson_layout: None,
             reveal_answer: false,
@@ -206,7 +196,7 @@ impl Component for App {
             notice_number: 0,
         };
         app.model.preferences.progress = js::load_local(PROGRESS_KEY).unwrap_or_default();
-        app.model.preferences.solved = js::load_local(challenge::SOLVED_KEY).unwrap_or_default();
+        app.model.preferences.solved = js::load_local(challenge::app::SOLVED_KEY).unwrap_or_default();
         app.frame_times.publish();
 
         if let Some(host) = host {
@@ -338,7 +328,7 @@ impl App {
         self.size_watches = [timeline, stage, window].into_iter().flatten().collect();
     }
 
-    fn dispatch(&mut self, context: &Context<Self>, action: Action) {
+    pub(crate) fn dispatch(&mut self, context: &Context<Self>, action: Action) {
         if self.embedding.is_none() {
             self.address.before_action(&self.model, &action);
         }
@@ -360,7 +350,7 @@ impl App {
         self.perform(context, effects);
     }
 
-    fn perform(&mut self, context: &Context<Self>, effects: Vec<Effect>) {
+    pub(crate) fn perform(&mut self, context: &Context<Self>, effects: Vec<Effect>) {
         for effect in effects {
             match effect {
                 Effect::Send(request) => self.source.request(request),
@@ -369,7 +359,7 @@ impl App {
                     self.report_answer();
                 }
                 Effect::SaveProgress(progress) => js::store_local(PROGRESS_KEY, &progress),
-                Effect::SaveSolved(solved) => js::store_local(challenge::SOLVED_KEY, &solved),
+                Effect::SaveSolved(solved) => js::store_local(challenge::app::SOLVED_KEY, &solved),
                 Effect::Focus(selector) => self.pending_focus = Some(selector),
                 Effect::Search(number, task) => self.run_search_task(number, task),
                 Effect::Save => self.save_trace(),
@@ -386,13 +376,13 @@ impl App {
         }
         let link = context.link().clone();
         js::copy_to_clipboard(js::current_url(), move |is_copied| {
-            let text = if is_copied { notice::COPIED } else { notice::NOT_COPIED };
+            let text = if is_copied { notice::text::COPIED } else { notice::text::NOT_COPIED };
             let notice = Notice { text: text.into(), is_error: false, offers_undo: false };
             link.send_message(Message::Action(Action::Notice(Some(notice))));
         });
     }
 
-    fn notify(&mut self, text: String, is_error: bool) {
+    pub(crate) fn notify(&mut self, text: String, is_error: bool) {
         self.model.player_mut().notice = Some(Notice { text, is_error, offers_undo: false });
     }
 
@@ -412,7 +402,7 @@ impl App {
         js::request_animation_frame(move |now| frame_times.measure(|| link.send_message(Message::Frame(now))));
     }
 
-    fn viewport(&self) -> Viewport {
+    pub(crate) fn viewport(&self) -> Viewport {
         Viewport::new(self.window_size, self.model.preferences.lecture)
     }
 
@@ -446,15 +436,15 @@ impl App {
                             </div>
                         }
                         if let Some(draft) = &model.laboratory.editor.logs {
-                            { log_editor::editor(draft, model.player().can_undo(), &self.on_action) }
+                            { log_editor::view::editor(draft, model.player().can_undo(), &self.on_action) }
                         } else if shows_two_views || !shown_views.has_picture() {
                             { self.render_table(model.run(), &self.on_action) }
-                            if model.laboratory.has_editable_logs() { { log_editor::open_button(&self.on_action) } }
+                            if model.laboratory.has_editable_logs() { { log_editor::view::open_button(&self.on_action) } }
                         }
                         if !shown_views.has_picture() { { self.docked_menu() }{ self.live_status() }{ self.notice() } }
                     }
                 </main>
-                <div class="status" {inert}>{ guide::stage_bar(model, self.narrates_in_stage_bar(), &self.on_action) }{ self.rules_status_bar() }</div>
+                <div class="status" {inert}>{ paper_figures::view::stage_bar(model, self.narrates_in_stage_bar(), &self.on_action) }{ self.rules_status_bar() }</div>
                 { self.side_panel() }
                 <footer class="time" {inert} aria-label={regions::TIMELINE}>
                     { self.timeline() }
@@ -468,7 +458,7 @@ impl App {
     }
 
     /// The inline style that scales the page up in lecture mode.
-    fn lecture_zoom_style(&self) -> Option<String> {
+    pub(crate) fn lecture_zoom_style(&self) -> Option<String> {
         if !self.model.preferences.lecture {
             return None;
         }
@@ -505,11 +495,11 @@ impl App {
     }
 
     /// Covers the page until a key press or a click.
-    fn blank_overlay(&self) -> Html {
+    pub(crate) fn blank_overlay(&self) -> Html {
         html! { <button class="blank" aria-label={regions::BLANK} data-testid="blank" onclick={click_handler(&self.on_action, Action::Blank(false))}></button> }
     }
 
-    fn timeline(&self) -> Html {
+    pub(crate) fn timeline(&self) -> Html {
         let player = self.model.player();
         let run = player.run();
         let stage_times = if self.model.is_laboratory() { self.model.laboratory.stage_times() } else { None };
@@ -522,13 +512,13 @@ impl App {
         }
     }
 
-    fn inspector(&self) -> Html {
-        memoized(self.inspector_props(), inspector::inspector)
+    pub(crate) fn inspector(&self) -> Html {
+        memoized(self.inspector_props(), inspector::view::inspector)
     }
 
-    fn inspector_props(&self) -> inspector::Props {
+    pub(crate) fn inspector_props(&self) -> inspector::view::Props {
         let run = self.model.run();
-        inspector::Props {
+        inspector::view::Props {
             view: run.cursor.view.clone(),
             insight: run.insight.clone(),
             selection: self.model.player().selection,
@@ -540,7 +530,7 @@ impl App {
         }
     }
 
-    fn clients_section(&self) -> Html {
+    pub(crate) fn clients_section(&self) -> Html {
         let run = self.model.run();
         let props = ClientsProps {
             view: run.cursor.view.clone(),
@@ -553,7 +543,7 @@ impl App {
         memoized(props, clients)
     }
 
-    fn checks_section(&self) -> Html {
+    pub(crate) fn checks_section(&self) -> Html {
         let run = self.model.run();
         let props = ChecksProps {
             view: run.cursor.view.clone(),

@@ -1,22 +1,68 @@
 //! The page's entry point.
 //!
-//! The module has two roles: in a window it is the page, and in a worker it runs the simulation. Read `app` next for
-//! the page, `source` for the origin of records, and `scene` for the geometry.
+//! The module has two roles: in a window it is the page, and in a worker it runs the simulation.
+//!
+//! Each feature of the page has a directory, such as `debugger`, `editor` or `timeline`. These use the same file names:
+//!
+//! | file | contents |
+//! | --- | --- |
+//! | `model` | the feature's state, and its part of the reducer |
+//! | `view` | its components, which are pure functions of their props |
+//! | `text` | its user-facing text |
+//! | `app` | the methods of `App` that connect its components to the model |
+//! | `source` | the records that it supplies |
+//! | `tests` | its tests, which use the real engine and no browser |
+//!
+//! The features share six directories: `app` is the root component, `model` the reducer and the player, `source` the
+//! simulation, `parts` the common components, `scene` the geometry, and `js` the browser's APIs. Read `app` next.
 
+mod about;
 mod app;
+mod attacks;
+mod board;
+mod challenge;
+mod checks;
+mod clients;
+mod cluster_ring;
+mod compare;
+mod custom_run;
+mod debugger;
 mod document;
+mod editor;
+mod embed;
+mod event_list;
+mod glossary;
 mod heap;
+mod help;
+mod hints;
 mod home;
+mod inspector;
 mod js;
-mod keys;
-mod link;
+mod lanes;
+mod lesson;
+mod live;
+mod log_editor;
+mod log_table;
+mod membership;
+mod menu;
 mod model;
+mod narration;
+mod node_table;
+mod notice;
+mod paper_figures;
 mod parts;
+mod rules;
+mod scenario_picker;
 mod scene;
-mod search;
+mod share;
 mod shared;
+mod shortcuts;
+mod side_panel;
 mod source;
-mod words;
+mod text;
+mod timeline;
+mod toolbar;
+mod traces;
 
 use quorumscope_figure::{lessons, scenarios};
 

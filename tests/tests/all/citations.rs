@@ -13,7 +13,7 @@ const EXTENSIONS: [&str; 5] = ["rs", "md", "toml", "js", "mjs"];
 const SKIPPED_DIRECTORIES: [&str; 4] = ["target", "dist", "node_modules", "pkg"];
 
 /// The files whose sections are examples and search queries.
-const SKIPPED_FILES: [&str; 2] = ["tests/tests/all/citations.rs", "web/src/search.rs"];
+const SKIPPED_FILES: [&str; 2] = ["tests/tests/all/citations.rs", "web/src/scenario_picker/search.rs"];
 
 /// A cited document.
 struct Source {

@@ -45,7 +45,7 @@ function checkMethod(method, kind) {
 }
 
 /**
- * Validates and returns the options that web/src/app/embed.rs reads.
+ * Validates and returns the options that web/src/embed/app.rs reads.
  * @param {Host} host
  * @param {AppKind} kind
  * @param {string} source

@@ -158,14 +158,15 @@ mod tests {
         }
     }
 
-    /// Appends the unknown terms referenced by the files under `dir` to `unknown_terms`. Skips tests, comments, TOML
-    /// headers and format placeholders.
-    fn collect_unknown_terms(dir: &Path, unknown_terms: &mut Vec<String>) {
+    /// Appends the unknown terms referenced by the files under `dir` whose names end in `suffix` to `unknown_terms`.
+    /// Skips tests, comments, TOML headers and format placeholders.
+    fn collect_unknown_terms(dir: &Path, suffix: &str, unknown_terms: &mut Vec<String>) {
         for entry in std::fs::read_dir(dir).expect("the directory exists") {
             let path = entry.expect("it can be listed").path();
+            let name = path.to_string_lossy();
             if path.is_dir() {
-                collect_unknown_terms(&path, unknown_terms);
-            } else if !path.to_string_lossy().ends_with("tests.rs") {
+                collect_unknown_terms(&path, suffix, unknown_terms);
+            } else if name.ends_with(suffix) && !name.ends_with("tests.rs") {
                 let code = std::fs::read_to_string(&path).expect("it is text");
                 let lines = code.lines().take_while(|line| *line != "#[cfg(test)]");
                 let names = lines
@@ -180,8 +181,10 @@ mod tests {
     #[test]
     fn ui_and_protocol_texts_reference_known_terms() {
         let mut unknown_terms = Vec::new();
-        for dir in ["../src/words", "../../lab/view/src", "../../lab/sim/src/protocols", "../../lab/sim/src/trace"] {
-            collect_unknown_terms(&Path::new(env!("CARGO_MANIFEST_DIR")).join(dir), &mut unknown_terms);
+        let crate_dir = Path::new(env!("CARGO_MANIFEST_DIR"));
+        collect_unknown_terms(&crate_dir.join("../src"), "text.rs", &mut unknown_terms);
+        for dir in ["../../lab/view/src", "../../lab/sim/src/protocols", "../../lab/sim/src/trace"] {
+            collect_unknown_terms(&crate_dir.join(dir), "", &mut unknown_terms);
         }
         assert_eq!(unknown_terms, [""; 0]);
     }

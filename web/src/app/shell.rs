@@ -7,18 +7,18 @@ use quorumscope_figure::{challenges, lessons};
 use yew::prelude::*;
 
 use super::App;
-use crate::js;
-use crate::keys::{self, Command};
 use crate::model::cursor::to_record_time;
 use crate::model::selection::{Sheet, Views};
 use crate::model::{Action, Model, Screen};
 use crate::parts::part::memoized;
-use crate::parts::{bar, extensions, help};
-use crate::words::regions;
+use crate::rules::extensions;
+use crate::shortcuts::{self, Command};
+use crate::text::regions;
+use crate::{help, js, toolbar};
 
 impl App {
     /// Renders the header and, if `has_tools` is set, the toolbar. Lessons have no toolbar.
-    pub(super) fn page_header(&self, has_tools: bool) -> Html {
+    pub(crate) fn page_header(&self, has_tools: bool) -> Html {
         let model = &self.model;
         let (page, keys, link, offers) = match &model.screen {
             Screen::Challenge(_) => ("challenges", Some("challenge"), "page", "embed"),
@@ -39,7 +39,7 @@ impl App {
                     note={model.player().note.clone()} lecture={model.preferences.lecture.to_string()} blank={model.is_blank.to_string()} />
                 if has_tools { <section class="bar" aria-label={regions::BAR}>{ self.run_title() }{ self.toolbox() }</section> }
                 else { { self.debugger_button() } }
-                if let Some(container) = &self.legend_container { { create_portal(memoized((), |()| help::symbol_legend()), container.clone()) } }
+                if let Some(container) = &self.legend_container { { create_portal(memoized((), |()| help::view::symbol_legend()), container.clone()) } }
             </div>
         }
     }
@@ -49,27 +49,27 @@ impl App {
         if model.preferences.is_embedded {
             return html! { <h1 class="run-name">{ model.run_name() }</h1> };
         }
-        let props = bar::TitleProps {
+        let props = toolbar::view::TitleProps {
             name: model.run_name(),
             is_live: model.run().is_live(),
             is_disconnected: model.run().is_disconnected(),
             list: model.scenario_list.clone(),
             on_action: self.on_action.clone(),
         };
-        memoized(props, bar::title)
+        memoized(props, toolbar::view::title)
     }
 
     /// Renders the tools in a row, or behind one button if space is short or a counterexample needs the attention.
     fn toolbox(&self) -> Html {
         let model = &self.model;
         let is_menu = self.viewport().needs_tool_menu() || model.preferences.lecture || model.shows_counterexample();
-        let views = bar::ViewsProps {
+        let views = toolbar::view::ViewsProps {
             views: model.shown_views(),
             fits_two_views: model.laboratory.fits_two_views(&model.preferences),
             board: model.player().board_kind(),
             on_action: self.on_action.clone(),
         };
-        let panels = bar::PanelsProps {
+        let panels = toolbar::view::PanelsProps {
             open_panel: model.player().sheet,
             is_editable: model.laboratory.is_editable() && !model.preferences.is_embedded,
             has_debugger: model.player().paper().is_some(),
@@ -80,11 +80,11 @@ impl App {
             model.laboratory.has_failed_check() && !model.shows_counterexample() && model.player().pair().is_none();
         html! {
             <>
-                if has_alert { { memoized(self.on_action.clone(), bar::failed_check_alert) } }
-                if is_menu { { memoized((), |()| bar::menu_button()) } }
-                <div id={bar::TOOLBOX} popover={is_menu.then_some("auto")}>
-                    { memoized(self.switches(), extensions::extension_switches) }
-                    { memoized(views, bar::view_menu) }{ memoized(panels, bar::panel_buttons) }{ self.rules_button() }{ self.compare_button() }
+                if has_alert { { memoized(self.on_action.clone(), toolbar::view::failed_check_alert) } }
+                if is_menu { { memoized((), |()| toolbar::view::menu_button()) } }
+                <div id={toolbar::view::TOOLBOX} popover={is_menu.then_some("auto")}>
+                    { memoized(self.switches(), extensions::view::extension_switches) }
+                    { memoized(views, toolbar::view::view_menu) }{ memoized(panels, toolbar::view::panel_buttons) }{ self.rules_button() }{ self.compare_button() }
                 </div>
             </>
         }
@@ -103,7 +103,7 @@ impl App {
         if name == "share" && self.model.home().is_some() {
             self.model.player_mut().playback.playing = false;
         }
-        match keys::resolve_command(name, value, &self.model) {
+        match shortcuts::resolve_command(name, value, &self.model) {
             Some(Command::Dispatch(action)) => self.dispatch(context, action),
             Some(Command::Focus(selector, sheet)) => {
                 if sheet.is_some() {
@@ -111,7 +111,7 @@ impl App {
                 }
                 self.pending_focus = Some(selector);
             }
-            Some(Command::OpenRules) => js::dialog::open(crate::parts::rules::LIST_DIALOG),
+            Some(Command::OpenRules) => js::dialog::open(crate::rules::view::LIST_DIALOG),
             Some(Command::ShowLegend) => self.legend_container = js::shell::legend_container(),
             Some(Command::OpenEmbedPage) => open_embed_page(&self.model),
             Some(Command::CopyLink { lecture }) => {

@@ -1,8 +1,8 @@
 //! Converts between trace files and records.
 //!
 //! This is a separate wasm module. Few visitors open a file, and the JSON codec would make the first download a seventh
-//! larger, so the page fetches the module on first use (`source::file`). Records cross as bytes (postcard), as they do
-//! between the page and its worker.
+//! larger, so the page fetches the module on first use (`traces::source`). Records cross as bytes (postcard), as they
+//! do between the page and its worker.
 
 use quorumscope_core::record::Record;
 use quorumscope_lab::trace::{self, Header};

@@ -11,11 +11,11 @@ use quorumscope_view::captions::Topic;
 use quorumscope_view::snapshots::short_hash;
 use quorumscope_view::view_model::{self, LogSlot};
 
+use super::model::{HomeAction, PROTOCOLS};
 use super::tests::{FRAME_MS, HOTSTUFF, PBFT, PICTURE_SIZES, RAFT, open_home_page, play_until};
-use super::{picture_details, picture_space};
+use super::view::{picture_details, picture_space};
 use crate::model::Action;
 use crate::model::faults::{Fault, Outage};
-use crate::model::home::{HomeAction, PROTOCOLS};
 use crate::model::speed::Speed;
 use crate::model::tests::Page;
 use crate::scene::layout::{Layout, Size};

@@ -13,17 +13,18 @@ use quorumscope_view::View;
 use quorumscope_view::captions::Caption;
 use quorumscope_view::view_model::{self, LogSlot};
 
-use super::{picture_details, picture_space};
+use super::model::{Home, HomeAction, MAX_AGE, PROTOCOLS};
+use super::view::{picture_details, picture_space};
 use crate::model::Action;
 use crate::model::faults::Fault;
-use crate::model::home::{Home, HomeAction, MAX_AGE, PROTOCOLS};
-use crate::model::narration::NarrationAction;
 use crate::model::selection::Sheet;
 use crate::model::speed::Speed;
 use crate::model::tests::Page;
+use crate::narration::model::NarrationAction;
 use crate::scene::layout::{Layout, Size};
 use crate::scene::motion::{Micros, Pace};
-use crate::{link, sweep};
+use crate::share::link;
+use crate::sweep;
 
 pub(super) const FRAME_MS: f64 = 50.0;
 const PLAY_TIMEOUT_MS: f64 = 60_000.0;

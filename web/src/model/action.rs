@@ -3,15 +3,18 @@
 use quorumscope_core::record::Command;
 use quorumscope_core::types::NodeId;
 
-use super::lesson::LessonAction;
-use super::menu::MenuPage;
+use super::Notice;
 use super::selection::{Selection, Sheet, Tool, Views};
 use super::speed::Speed;
-use super::trace::Trace;
-use super::{Notice, breaking, challenge, debugger, editor, extensions, guide, home, narration, pair, stepper, zoom};
 use crate::document::Document;
+use crate::lesson::model::LessonAction;
+use crate::menu::model::MenuPage;
+use crate::rules::{self, extensions};
 use crate::scene::motion::Micros;
 use crate::source::{Request, Response};
+use crate::timeline::zoom;
+use crate::traces::model::Trace;
+use crate::{challenge, compare, debugger, editor, event_list, home, narration, paper_figures};
 
 /// An input of the reducer.
 #[derive(Clone, Debug, PartialEq)]
@@ -67,15 +70,15 @@ pub enum Action {
     /// Apply a command to the cluster at the cursor's time.
     Execute(Command),
     /// Toggle a rule, or control the counterexample search.
-    Search(breaking::SearchAction),
+    Search(rules::model::SearchAction),
     /// Edit the scenario.
-    Edit(editor::EditAction),
+    Edit(editor::model::EditAction),
     /// Use the node table or the event list.
-    Debug(debugger::DebugAction),
+    Debug(event_list::model::DebugAction),
     /// Use the protocol debugger.
-    Step(stepper::StepAction),
+    Step(debugger::model::StepAction),
     /// Follow a link of the caption or of the list of episodes.
-    Narration(narration::NarrationAction),
+    Narration(narration::model::NarrationAction),
     /// Undo the last edit.
     Undo,
     /// Redo the last undone edit.
@@ -94,19 +97,19 @@ pub enum Action {
     /// Save the records as a file.
     SaveTrace,
     /// Use the first screen.
-    Home(home::HomeAction),
+    Home(home::model::HomeAction),
     /// Run the scenario again with an extension of Raft on or off.
-    Extension(extensions::Extension, bool),
+    Extension(extensions::model::Extension, bool),
     /// Go to a stage of a paper's run.
-    Guide(guide::GuideAction),
+    Guide(paper_figures::model::GuideAction),
     /// Open or navigate a lesson.
     Lesson(LessonAction),
     /// Open or play a challenge.
-    Challenge(challenge::ChallengeAction),
+    Challenge(challenge::model::ChallengeAction),
     /// Set the scenario list's filter text and highlighted index. `None` closes the list.
     ScenarioList(Option<(String, usize)>),
     /// Open, inspect or close a side-by-side comparison.
-    Pair(pair::PairAction),
+    Pair(compare::model::PairAction),
     /// A response from the source.
     Response(Response),
     /// Copy a link to this moment.
@@ -129,7 +132,7 @@ pub enum Effect {
         lecture: bool,
     },
     /// Start a timer or a download for the search with this number.
-    Search(u32, breaking::SearchTask),
+    Search(u32, rules::model::SearchTask),
     /// Save the run as a file.
     Save,
     /// Scroll the answer to a prediction into view.

@@ -19,16 +19,17 @@ use quorumscope_view::machine_state::MAX_REPLAYED_INDEX;
 use quorumscope_view::timeline::{EncodedRecords, Mark, MarkKind, Observer, TermBand, Timeline};
 use quorumscope_view::view_model::RingStyle;
 
-use super::gaps::Gaps;
-use super::insight::{self, Insight, WrittenEntries};
-use super::restatement::restate;
 use super::selection::Selection;
+use crate::inspector;
+use crate::inspector::model::{Insight, WrittenEntries};
+use crate::live::model::gaps::Gaps;
 use crate::scene::motion::{Loss, Micros};
 use crate::shared::Shared;
+use crate::traces::restatement::restate;
 
 /// The timeline with a cursor on it.
 pub struct Cursor {
-    pub(super) timeline: Timeline,
+    pub(crate) timeline: Timeline,
     written_entries: WrittenEntries,
     narrator: Narrator,
     gaps: Gaps,
@@ -278,7 +279,7 @@ impl Cursor {
         let old_count = marks.partition_point(|mark| dropped + mark.position <= self.described_until);
         for mark in marks.iter().skip(old_count).filter(|mark| is_described(mark.kind)) {
             if let Some(record) = mark.position.checked_sub(1).and_then(|position| timeline.record(position))
-                && let Some(row) = insight::event_row(timeline, &record)
+                && let Some(row) = inspector::model::event_row(timeline, &record)
             {
                 self.mark_words.push((dropped + mark.position, row.text));
             }
@@ -316,7 +317,7 @@ impl Cursor {
     }
 
     /// The position of the latest step before the cursor in which `node` evaluated `rule`.
-    pub(super) fn latest_step_with(&self, rule: &str, node: NodeId) -> Option<u64> {
+    pub(crate) fn latest_step_with(&self, rule: &str, node: NodeId) -> Option<u64> {
         let has_rule = |record: Arc<Record>| {
             record.node == Some(node) && record.evaluations.iter().any(|evaluation| evaluation.rule == rule)
         };
@@ -343,7 +344,7 @@ impl Cursor {
 
     /// The records that [`Self::export`] returns.
     #[cfg(test)]
-    pub(super) fn records(&self) -> Vec<Record> {
+    pub(crate) fn records(&self) -> Vec<Record> {
         self.export().flat_map(|piece| Vec::from_iter(piece.iter())).collect()
     }
 
@@ -378,7 +379,7 @@ impl Cursor {
         if record_count != self.timeline.len() || !(start..=end).contains(&self.position) {
             let is_listed = |position: &u64| {
                 let record = self.timeline.record(*position);
-                record.is_some_and(|record| insight::event_row(&self.timeline, &record).is_some())
+                record.is_some_and(|record| inspector::model::event_row(&self.timeline, &record).is_some())
             };
             let end = (self.position..self.timeline.len()).find(is_listed).unwrap_or(self.timeline.len());
             self.listed_event_search =
@@ -430,11 +431,11 @@ impl Cursor {
         self.position = position;
         let mut view = self.timeline.view_at(position).clone();
         self.fill_arrivals(&mut view);
-        view.failures = super::failures::recent_rejections(&self.timeline, position, &view);
+        view.failures = crate::cluster_ring::failures::model::recent_rejections(&self.timeline, position, &view);
         self.view = Shared::new(view);
         self.recent = Shared::new(self.recent_events(linger, &|_| true));
 
-        self.latest_event_time = insight::latest_event_time(&self.timeline, position);
+        self.latest_event_time = inspector::model::latest_event_time(&self.timeline, position);
         self.view_version += 1;
         self.timeline.release_unused();
     }
@@ -458,34 +459,34 @@ impl Cursor {
     }
 
     /// The cursor's position among all records of the run, including the dropped ones.
-    pub(super) fn position_in_run(&self) -> u64 {
+    pub(crate) fn position_in_run(&self) -> u64 {
         self.timeline.dropped() + self.position
     }
 
     /// Keeps the episodes up to the cursor in the list after the cursor moves back.
-    pub(super) fn remember_position(&mut self) {
+    pub(crate) fn remember_position(&mut self) {
         self.remembered_position = self.remembered_position.max(self.position_in_run());
     }
 
     /// The narrator's caption at the cursor. The viewer has read the steps up to `read_until`.
-    pub(super) fn caption(&self, read_until: Time, conditions: Conditions) -> Caption {
+    pub(crate) fn caption(&self, read_until: Time, conditions: Conditions) -> Caption {
         self.narrator.caption(self.position_in_run(), &self.view, read_until, conditions)
     }
 
     /// The narrator's caption for the latest compaction before the cursor.
-    pub(super) fn compaction_caption(&self, conditions: Conditions) -> Option<Caption> {
+    pub(crate) fn compaction_caption(&self, conditions: Conditions) -> Option<Caption> {
         self.narrator.compaction_caption(self.position_in_run(), &self.view, conditions)
     }
 
     /// The last `count` episodes up to the cursor or the remembered position.
-    pub(super) fn episodes(&self, count: usize, conditions: Conditions) -> Vec<Episode> {
+    pub(crate) fn episodes(&self, count: usize, conditions: Conditions) -> Vec<Episode> {
         self.narrator.episodes(self.position_in_run().max(self.remembered_position), count, &self.view, conditions)
     }
 
     /// The inspector's explanations for a selection at the cursor.
     #[must_use]
     pub fn explain_selection(&self, selection: Option<Selection>, manual_crashes: &[(Time, NodeId)]) -> Insight {
-        insight::explain_selection(
+        inspector::model::explain_selection(
             &self.timeline.reader(),
             &self.written_entries,
             &self.view,
@@ -497,7 +498,7 @@ impl Cursor {
 
     /// The indexes of the client requests that are committed at the cursor, without the copies that retries have added.
     /// Assumes that each client has one request outstanding at a time.
-    pub(super) fn committed_requests(&self) -> Vec<LogIndex> {
+    pub(crate) fn committed_requests(&self) -> Vec<LogIndex> {
         let mut newest_numbers = vec![0; self.view.clients.len()];
         let mut indexes = Vec::new();
         for (index, term) in self.view.decided.iter() {
@@ -514,7 +515,7 @@ impl Cursor {
     }
 
     /// The time at which clients send their operation with this 1-based `ordinal`, if the known records include it.
-    pub(super) fn operation_send_time(&self, ordinal: usize) -> Option<Micros> {
+    pub(crate) fn operation_send_time(&self, ordinal: usize) -> Option<Micros> {
         let mut previous = None;
         let mut count = 0;
         for record in (0..self.timeline.len()).filter_map(|position| self.timeline.record(position)) {
@@ -533,7 +534,7 @@ impl Cursor {
     }
 
     /// The events of the last `linger` microseconds. A commit is among them only if its index `is_shown`.
-    pub(super) fn recent_events(&self, linger: Micros, is_shown: &dyn Fn(LogIndex) -> bool) -> Recent {
+    pub(crate) fn recent_events(&self, linger: Micros, is_shown: &dyn Fn(LogIndex) -> bool) -> Recent {
         let position = self.position;
         let mut recent = Recent::default();
         for earlier_position in position.saturating_sub(MAX_RECENT_RECORDS)..position {

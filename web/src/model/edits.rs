@@ -10,41 +10,41 @@ use quorumscope_core::rules::Rule;
 use quorumscope_core::types::NodeId;
 
 use super::cursor::CursorLocation;
-use super::menu::MenuPage;
-use super::playing::{MAX_SIMULATED_SCRIPT, OPENING_LEAD_MS, SETTLING_TIME, SIMULATE_AHEAD, SeekTarget};
 use super::selection::{Selection, Tool, Views};
-use super::stepper::Stepper;
-use super::trace::Trace;
 use super::{Effect, Notice, Origin, Player};
+use crate::attacks;
+use crate::debugger::model::Stepper;
 use crate::document::Document;
+use crate::menu::model::MenuPage;
 use crate::scenarios::{self, papers};
 use crate::scene::motion::Micros;
 use crate::shared::Shared;
-use crate::words::attacks;
+use crate::timeline::playback::{MAX_SIMULATED_SCRIPT, OPENING_LEAD_MS, SETTLING_TIME, SIMULATE_AHEAD, SeekTarget};
+use crate::traces::model::Trace;
 
 /// The maximum undo depth. Each level stores a scenario.
-pub(super) const UNDO_LIMIT: usize = 200;
+pub(crate) const UNDO_LIMIT: usize = 200;
 
 /// The state of a run before an edit, enough to restore it.
 #[derive(Clone)]
-pub(super) struct UndoState {
-    pub(super) scenario: Document,
+pub(crate) struct UndoState {
+    pub(crate) scenario: Document,
     known_until: Micros,
     location: CursorLocation,
 }
 
 /// The edits that can be undone and redone.
 #[derive(Default)]
-pub(super) struct UndoHistory {
+pub(crate) struct UndoHistory {
     undo: Vec<UndoState>,
     redo: Vec<UndoState>,
     /// The state before a command that the source has not confirmed yet.
-    pub(super) unconfirmed: Option<UndoState>,
+    pub(crate) unconfirmed: Option<UndoState>,
 }
 
 impl UndoHistory {
     /// Records the state before an edit.
-    pub(super) fn push(&mut self, before: UndoState) {
+    pub(crate) fn push(&mut self, before: UndoState) {
         self.redo.clear();
         self.undo.push(before);
         if self.undo.len() > UNDO_LIMIT {
@@ -104,7 +104,7 @@ impl Player {
     }
 
     /// Sets the selection. Playback pauses for a message that can be acted on, which would otherwise arrive first.
-    pub(super) fn select(&mut self, selection: Option<Selection>) {
+    pub(crate) fn select(&mut self, selection: Option<Selection>) {
         self.selection = selection;
         self.menu_page = MenuPage::Main;
         if let Some(Selection::Message(id, copy)) = selection
@@ -127,7 +127,7 @@ impl Player {
     pub(super) fn set_tool(&mut self, tool: Tool) -> Vec<Effect> {
         if let Tool::Victims(draft) = &tool {
             self.notice = Some(Notice {
-                text: attacks::victim_prompt(draft, &self.run().cursor.view.names),
+                text: attacks::text::victim_prompt(draft, &self.run().cursor.view.names),
                 is_error: false,
                 offers_undo: false,
             });
@@ -182,7 +182,7 @@ impl Player {
         self.execute(Command::Partition(vec![inside, outside]))
     }
 
-    pub(super) fn execute(&mut self, command: Command) -> Vec<Effect> {
+    pub(crate) fn execute(&mut self, command: Command) -> Vec<Effect> {
         // The stage still shows the previous run, which the command would not reach.
         if self.is_computing() {
             return Vec::new();
@@ -196,7 +196,7 @@ impl Player {
     }
 
     /// Captures the open run, so that undo can restore it.
-    pub(super) fn undo_state(&self) -> UndoState {
+    pub(crate) fn undo_state(&self) -> UndoState {
         let run = self.run();
         UndoState {
             scenario: run.scenario.clone(),
@@ -283,7 +283,7 @@ impl Player {
     }
 
     /// Like [`Self::open`], but forgets the previous run and its edits, and simulates only the beginning.
-    pub(super) fn start(&mut self, scenario: Document, location: Option<CursorLocation>) -> Vec<Effect> {
+    pub(crate) fn start(&mut self, scenario: Document, location: Option<CursorLocation>) -> Vec<Effect> {
         self.history = UndoHistory::default();
         self.begin_run(scenario, location, SIMULATE_AHEAD)
     }
@@ -311,7 +311,7 @@ impl Player {
         Some(Micros::from_millis(f64::from(at_ms)) - lead)
     }
 
-    pub(super) fn switch_rule(&mut self, rule: Rule, is_on: bool) -> Vec<Effect> {
+    pub(crate) fn switch_rule(&mut self, rule: Rule, is_on: bool) -> Vec<Effect> {
         if !self.run().has_rule_switches() {
             return Vec::new();
         }
@@ -320,7 +320,7 @@ impl Player {
     }
 
     /// Runs a variant of the scenario and returns to the same time. A comparison ends and keeps its inspected run.
-    pub(super) fn rerun(&mut self, scenario: Document) -> Vec<Effect> {
+    pub(crate) fn rerun(&mut self, scenario: Document) -> Vec<Effect> {
         if self.is_computing() {
             return Vec::new();
         }
@@ -336,13 +336,13 @@ impl Player {
     }
 
     /// Pauses, and removes the notice and the suggestion, which describe the run before an edit.
-    pub(super) fn pause_for_edit(&mut self) {
+    pub(crate) fn pause_for_edit(&mut self) {
         self.playback.playing = false;
         self.playback.key_moment = None;
         self.notice = None;
     }
 
-    pub(super) fn load(&mut self, scenario: Document, until: Micros, seek_target: SeekTarget) -> Vec<Effect> {
+    pub(crate) fn load(&mut self, scenario: Document, until: Micros, seek_target: SeekTarget) -> Vec<Effect> {
         // The response to a command in flight will be ignored as stale.
         self.history.unconfirmed = None;
         self.run_mut().load(scenario, until, seek_target)

@@ -1,25 +1,25 @@
 //! The Laboratory: a player with an editor, a counterexample search and a live view.
 //!
-//! `editor`, `breaking`, `captions`, `extensions`, `guide` and `live` add their methods to [`Laboratory`].
+//! The features `editor`, `log_editor`, `rules`, `paper_figures` and `live` add their methods to [`Laboratory`].
 
 use quorumscope_core::types::Time;
 use quorumscope_view::ProtocolExt as _;
 
-use super::breaking::SearchState;
 use super::cursor::CursorLocation;
-use super::editor::Editor;
-use super::live::LiveState;
-use super::pair::PairAction;
 use super::selection::{Sheet, Views};
 use super::speed::Speed;
-use super::stepper::{StepAccess, StepAction};
-use super::trace::Trace;
 use super::{Action, Effect, Notice, Origin, Player, Preferences};
+use crate::compare::model::PairAction;
+use crate::debugger::model::{StepAccess, StepAction};
 use crate::document::Document;
-use crate::link::LinkContent;
+use crate::editor::model::Editor;
+use crate::live::model::LiveState;
+use crate::notice;
+use crate::rules::model::SearchState;
 use crate::scenarios::{self, papers};
+use crate::share::link::LinkContent;
 use crate::source::{Capabilities, Request, Response};
-use crate::words::notice;
+use crate::traces::model::Trace;
 
 /// The state of the Laboratory.
 #[derive(Default)]
@@ -29,13 +29,13 @@ pub struct Laboratory {
     /// The scenario editor.
     pub editor: Editor,
     /// The counterexample search and its result.
-    pub(super) search: SearchState,
-    pub(super) live: LiveState,
+    pub(crate) search: SearchState,
+    pub(crate) live: LiveState,
 }
 
 impl Laboratory {
     /// Creates a Laboratory without a run. It follows a live cluster as soon as the records arrive.
-    pub(super) fn new(capabilities: Capabilities) -> Self {
+    pub(crate) fn new(capabilities: Capabilities) -> Self {
         let mut laboratory = Self::default();
         if !capabilities.is_replayable {
             let player = &mut laboratory.player;
@@ -60,7 +60,7 @@ impl Laboratory {
     }
 
     /// The views that the stage shows. If only one fits, a paper's logs take precedence over the cluster.
-    pub(super) fn shown_views(&self, preferences: &Preferences) -> Views {
+    pub(crate) fn shown_views(&self, preferences: &Preferences) -> Views {
         let is_about_logs = self.paper_run().is_some() && self.player.board_kind().is_none();
         let single_view = if is_about_logs { Views::Log } else { Views::Ring };
         self.player.shown_views(self.fits_two_views(preferences), single_view)
@@ -140,12 +140,12 @@ impl Laboratory {
         let has_future = self.player.run().cursor.marks.marks.iter().any(|mark| mark.at > at);
         if self.player.history.unconfirmed.is_some() && has_future {
             self.player.notice =
-                Some(Notice { text: notice::FUTURE_REPLACED.into(), is_error: false, offers_undo: true });
+                Some(Notice { text: notice::text::FUTURE_REPLACED.into(), is_error: false, offers_undo: true });
         }
     }
 
     /// Opens a scenario at `location`, or else at its key moment. Undo returns to the previous run.
-    pub(super) fn open(&mut self, scenario: Document, location: Option<CursorLocation>) -> Vec<Effect> {
+    pub(crate) fn open(&mut self, scenario: Document, location: Option<CursorLocation>) -> Vec<Effect> {
         if location.is_none() {
             self.choose_views(&scenario);
         }
@@ -167,7 +167,7 @@ impl Laboratory {
             player.open_at_rule(&rule);
         }
         if link.other_engine {
-            player.report_error(notice::OTHER_VERSION.into());
+            player.report_error(notice::text::OTHER_VERSION.into());
         }
         effects
     }

@@ -5,64 +5,35 @@
 //!
 //! Exactly one [`Screen`] is shown. Each screen has its own [`Player`], which plays its [`Run`], so no screen can
 //! change another one's run, selection or undo history. `navigation` changes the screen, and `queries` has the queries
-//! that depend on it.
+//! that depend on it. This module has the state that all features share. Each feature's own state, and the methods that
+//! change it, are in the feature's module `model`.
 
+use crate::challenge::model::{ChallengeScreen, Game};
+use crate::home::model::Home;
+use crate::lesson::model::{LessonScreen, LessonState};
+use crate::narration;
 use crate::scene::motion::{Micros, Pace};
 use crate::source::{Capabilities, Response};
 
 mod action;
-pub mod attacks;
-pub mod breaking;
-mod captions;
-pub mod challenge;
 pub mod cursor;
-pub mod debugger;
-#[cfg(test)]
-mod debugging_tests;
-pub mod editor;
-mod edits;
-pub mod event_list;
-pub mod extensions;
-mod failures;
+pub(crate) mod edits;
 pub mod faults;
-mod gaps;
-pub mod guide;
-pub mod hint;
-pub mod home;
-pub mod insight;
 mod laboratory;
-pub mod lesson;
-#[cfg(test)]
-mod lesson_tests;
-pub mod live;
-pub mod menu;
 #[cfg(test)]
 mod moment_tests;
-pub mod narration;
 mod navigation;
-pub mod pair;
-mod panel;
-#[cfg(test)]
-mod picture_tests;
 mod player;
-mod playing;
 mod queries;
 mod responses;
-mod restatement;
 mod run;
 pub mod selection;
-pub mod stepper;
 pub use quorumscope_figure::speed;
 #[cfg(test)]
 pub(crate) mod tests;
-pub mod trace;
-pub mod zoom;
 
 pub use action::{Action, Effect};
-use challenge::{ChallengeScreen, Game};
-use home::Home;
 pub use laboratory::Laboratory;
-use lesson::{LessonScreen, LessonState};
 pub use player::Player;
 pub use run::{Origin, Run};
 
@@ -108,7 +79,7 @@ pub struct Preferences {
     pub fits_two_views: bool,
     /// Whether the page is embedded in another site. The reader then cannot leave its content.
     pub is_embedded: bool,
-    /// The learner's progress, in the format of [`lesson::progress`].
+    /// The learner's progress, in the format of [`crate::lesson::progress`].
     pub progress: String,
     /// The ids of the solved built-in challenges, separated by spaces.
     pub solved: String,
@@ -238,8 +209,8 @@ impl Model {
 
     /// Handles the actions that change the screen or a preference, and passes the others to the shown screen.
     fn reduce(&mut self, action: Action) -> Vec<Effect> {
-        use challenge::ChallengeAction;
-        use lesson::LessonAction;
+        use crate::challenge::model::ChallengeAction;
+        use crate::lesson::model::LessonAction;
 
         match action {
             Action::Lecture(lecture) => self.preferences.lecture = lecture,
@@ -270,7 +241,7 @@ impl Model {
             Action::Challenge(ChallengeAction::Open(challenge, moves)) => {
                 return self.show_challenge(challenge, &moves);
             }
-            Action::Narration(action @ narration::NarrationAction::ShowRule(_)) if self.home().is_some() => {
+            Action::Narration(action @ narration::model::NarrationAction::ShowRule(_)) if self.home().is_some() => {
                 self.continue_home_in_laboratory();
                 return self.player_mut().on_narration_action(action);
             }

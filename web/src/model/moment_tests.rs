@@ -11,6 +11,8 @@ use quorumscope_view::timeline::MarkKind;
 use super::selection::{Selection, Views};
 use super::tests::{Page, open_built_in_at};
 use super::*;
+use crate::event_list::model::DebugAction;
+use crate::inspector::model::UnsentReason;
 use crate::scenarios;
 use crate::source::Response;
 
@@ -85,7 +87,7 @@ fn undo_to_another_run_resets_ui_state() {
     let mut page = open_built_in_at("wide-area", Micros(6_000_000.0));
     let speed = page.model.player().playback.speed;
     page.dispatch(Action::Select(Some(Selection::Node(NodeId(5)))));
-    page.dispatch(Action::Debug(debugger::DebugAction::Filter("n5".into())));
+    page.dispatch(Action::Debug(DebugAction::Filter("n5".into())));
     page.dispatch(Action::Note("Who is far away?".into()));
     page.dispatch(Action::Undo);
     let Player { selection, debugger, note, .. } = page.model.player();
@@ -151,11 +153,11 @@ fn future_message_is_unsent_and_unexplained() {
     let later_flight = flights.last().filter(|flight| flight.departed.0 > 20_000).expect("one leaves later");
 
     page.dispatch(Action::Select(Some(Selection::Message(waiting_id, waiting_copy))));
-    assert_eq!(page.model.run().insight.unsent, Some(insight::UnsentReason::Disk));
+    assert_eq!(page.model.run().insight.unsent, Some(UnsentReason::Disk));
 
     let (later_id, later_copy) = later_flight.key;
     page.dispatch(Action::Select(Some(Selection::Message(later_id, later_copy))));
-    assert_eq!(page.model.run().insight.unsent, Some(insight::UnsentReason::Until(later_flight.departed)));
+    assert_eq!(page.model.run().insight.unsent, Some(UnsentReason::Until(later_flight.departed)));
     assert!(page.model.run().insight.explanations.is_empty());
     assert!(page.model.run().insight.chain.is_empty());
 
@@ -172,13 +174,13 @@ fn future_message_is_unsent_and_unexplained() {
 fn reopening_same_scenario_adds_no_undo_entry() {
     let mut page = Page::with_first_scenario();
     page.dispatch(Action::Open {
-        scenario: crate::link::LinkContent::from_built_in(scenarios::first()).scenario,
+        scenario: crate::share::link::LinkContent::from_built_in(scenarios::first()).scenario,
         at: None,
     });
     assert!(!page.model.player().can_undo());
     page.dispatch(Action::Execute(Command::Crash(NodeId(1))));
     page.dispatch(Action::Open {
-        scenario: crate::link::LinkContent::from_built_in(scenarios::first()).scenario,
+        scenario: crate::share::link::LinkContent::from_built_in(scenarios::first()).scenario,
         at: None,
     });
     assert!(page.model.player().can_undo());

@@ -9,17 +9,16 @@ use std::sync::Arc;
 use quorumscope_figure::challenges::{Challenge, link};
 use quorumscope_lab::protocols::ProtocolName;
 
-use super::challenge::ChallengeScreen;
-use super::home::Home;
-use super::lesson::{self, LessonScreen};
 use super::player::Handover;
 use super::selection::Views;
 use super::{Effect, Laboratory, Model, Player, Screen};
+use crate::challenge::model::ChallengeScreen;
 use crate::document::Document;
+use crate::home::model::Home;
+use crate::lesson::model::LessonScreen;
 use crate::lessons::Lesson;
-use crate::link::{LinkContent, Route, Target};
-use crate::scenarios;
-use crate::words::{self, notice};
+use crate::share::link::{LinkContent, Route, Target};
+use crate::{challenge, lesson, notice, scenarios};
 
 impl Model {
     /// Shows the target of a route, and returns the effects.
@@ -58,7 +57,7 @@ impl Model {
             Target::Lesson(lesson, page) => self.show_lesson(lesson, page),
             Target::InvalidLesson(reason) => {
                 let effects = self.show_lessons(true);
-                self.player_mut().report_error(notice::with_fallback(&reason, words::learn::CHOOSE_FROM_LIST));
+                self.player_mut().report_error(notice::text::with_fallback(&reason, lesson::text::CHOOSE_FROM_LIST));
                 effects
             }
             Target::Challenges => {
@@ -147,8 +146,8 @@ impl Model {
             Screen::Home(_) | Screen::ChallengeList(_) => self.show_laboratory(),
             Screen::Laboratory | Screen::Lesson(_) | Screen::Challenge(_) => Vec::new(),
         };
-        let outcome = if has_run { notice::RUN_STAYS_OPEN } else { notice::OTHER_RUN_OPENED };
-        self.player_mut().report_error(notice::with_fallback(reason, outcome));
+        let outcome = if has_run { notice::text::RUN_STAYS_OPEN } else { notice::text::OTHER_RUN_OPENED };
+        self.player_mut().report_error(notice::text::with_fallback(reason, outcome));
         effects
     }
 
@@ -168,10 +167,10 @@ impl Model {
         let mut effects = Vec::new();
         let mut needs_list = needs_list || self.lesson().is_some();
         if self.lesson().is_none() {
-            let unfinished = lesson::next_unfinished(&self.preferences.progress);
+            let unfinished = lesson::model::next_unfinished(&self.preferences.progress);
             needs_list |= unfinished.is_none();
             if let Some(lesson) = unfinished.or_else(|| crate::lessons::nth(0)) {
-                let page = lesson::resume_page(&self.preferences.progress, &lesson);
+                let page = lesson::model::resume_page(&self.preferences.progress, &lesson);
                 effects = self.show_lesson(lesson, page);
             }
         }
@@ -224,7 +223,7 @@ impl Model {
         let mut screen = ChallengeScreen::new(self.next_player(), challenge, attempt);
         let effects = screen.start();
         if let Some(reason) = rejection {
-            screen.player.report_error(notice::with_fallback(&reason, words::challenge::STARTS_OVER));
+            screen.player.report_error(notice::text::with_fallback(&reason, challenge::text::STARTS_OVER));
         }
         self.screen = Screen::Challenge(screen);
         effects
@@ -233,7 +232,7 @@ impl Model {
     /// Shows the list of challenges, with the reason why one cannot open.
     fn reject_challenge(&mut self, reason: &str) {
         let mut player = self.next_player();
-        player.report_error(notice::with_fallback(reason, words::challenge::CHOOSE_FROM_LIST));
+        player.report_error(notice::text::with_fallback(reason, challenge::text::CHOOSE_FROM_LIST));
         self.screen = Screen::ChallengeList(player);
     }
 }

@@ -1,7 +1,7 @@
 //! The player, which shows one run or two and lets the user move through them.
 //!
-//! Every screen has its own. `playing` handles playback and the cursor, `edits` handles commands and undo, `responses`
-//! handles the source's responses, and `pair` handles the second run.
+//! Every screen has its own. `timeline::playback` handles playback and the cursor, `edits` handles commands and undo,
+//! `responses` handles the source's responses, and `compare` handles the second run.
 //!
 //! All players share the source. The one that is shown has the engines, and passes them on in a [`Handover`].
 
@@ -10,53 +10,53 @@ use quorumscope_lab::protocols::ProtocolName;
 use quorumscope_view::captions::Caption;
 use quorumscope_view::view_model;
 
-use super::breaking::SearchAction;
-use super::debugger::Debugger;
 use super::edits::UndoHistory;
-use super::menu::MenuPage;
-use super::pair::{Comparisons, Pair, Runs, Side};
-use super::playing::Playback;
 use super::selection::{Selection, Sheet, Tool, Views};
-use super::stepper::{StepAccess, Stepper};
-use super::zoom::Zoom;
 use super::{Action, Computing, Effect, Notice, Preferences, Run};
+use crate::compare::model::{Comparisons, Pair, Runs, Side};
+use crate::debugger::model::{StepAccess, Stepper};
+use crate::event_list::model::Debugger;
+use crate::menu::model::MenuPage;
+use crate::notice;
+use crate::rules::model::SearchAction;
 use crate::scene::motion::Micros;
 use crate::shared::Shared;
 use crate::source::Response;
-use crate::words;
+use crate::timeline::playback::Playback;
+use crate::timeline::zoom::Zoom;
 
 /// The runs of a screen, and the state of the controls that act on them.
 #[derive(Default)]
 pub struct Player {
-    pub(super) runs: Runs,
+    pub(crate) runs: Runs,
     /// The state of playback.
     pub playback: Playback,
-    pub(super) history: UndoHistory,
-    pub(super) comparisons: Comparisons,
+    pub(crate) history: UndoHistory,
+    pub(crate) comparisons: Comparisons,
     /// The number of runs that the page has opened so far. Used as a key so that forms reset with each run.
     pub run_number: u32,
     /// The views on the stage.
     pub views: Views,
-    pub(super) zoom: Zoom,
+    pub(crate) zoom: Zoom,
     /// The tool that a click on the stage uses.
     pub tool: Tool,
     /// The selection, which the inspector shows.
     pub selection: Option<Selection>,
     /// The open page of the selection's menu.
-    pub(super) menu_page: MenuPage,
+    pub(crate) menu_page: MenuPage,
     /// The content of the side panel. `None` while it is closed.
     pub sheet: Option<Sheet>,
     /// The node table and the event list.
     pub debugger: Debugger,
     /// The protocol debugger.
     pub stepper: Stepper,
-    pub(super) step_access: StepAccess,
+    pub(crate) step_access: StepAccess,
     /// The note attached to a share link.
     pub note: String,
     /// The temporary notice.
     pub notice: Option<Notice>,
     /// The caption that screen readers were last given.
-    pub(super) announced: Shared<Caption>,
+    pub(crate) announced: Shared<Caption>,
 }
 
 /// The state of the source, which the next player needs in order to ignore the responses to the previous one.
@@ -107,13 +107,13 @@ impl Player {
     }
 
     /// Whether a board or a log fits below the ring. HotStuff's single row of blocks also fits in lecture mode.
-    pub(super) fn fits_two_views(&self, preferences: &Preferences) -> bool {
+    pub(crate) fn fits_two_views(&self, preferences: &Preferences) -> bool {
         let is_one_chain = self.pair().is_none() && self.run().cursor.view.protocol_name() == ProtocolName::HotStuff;
         preferences.fits_two_views || (preferences.lecture && is_one_chain)
     }
 
     /// The views that the stage shows. Unless `fits_two_views` is set, `single_view` replaces [`Views::Both`].
-    pub(super) fn shown_views(&self, fits_two_views: bool, single_view: Views) -> Views {
+    pub(crate) fn shown_views(&self, fits_two_views: bool, single_view: Views) -> Views {
         let views = self.views.or_fallback(self.board_kind().is_some());
         if views == Views::Both && !fits_two_views { single_view } else { views }
     }
@@ -124,7 +124,7 @@ impl Player {
     }
 
     /// Applies an action that means the same on every screen, and ignores the others.
-    pub(super) fn reduce(&mut self, action: Action) -> Vec<Effect> {
+    pub(crate) fn reduce(&mut self, action: Action) -> Vec<Effect> {
         if let Some(effects) = self.move_both(&action) {
             return effects;
         }
@@ -226,7 +226,7 @@ impl Player {
         let is_passed = |at: Time| Micros::from(at) > previous_time && Micros::from(at) <= run.cursor.time;
         if let Some((at, reason)) = run.skipped.iter().rfind(|(at, _)| is_passed(*at)) {
             self.notice =
-                Some(Notice { text: words::notice::step_skipped(*at, reason), is_error: false, offers_undo: false });
+                Some(Notice { text: notice::text::step_skipped(*at, reason), is_error: false, offers_undo: false });
         }
     }
 
@@ -279,7 +279,7 @@ impl Player {
     }
 
     /// Marks the open run as being computed, up to the cursor.
-    pub(super) fn mark_as_computing(&mut self) {
+    pub(crate) fn mark_as_computing(&mut self) {
         let run = self.run();
         self.playback.opening = Some((run.scenario.name().to_owned(), run.cursor.time));
     }

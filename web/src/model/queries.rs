@@ -5,6 +5,7 @@
 use super::Model;
 use super::selection::Views;
 use crate::lessons::PageDisplay;
+use crate::live;
 
 impl Model {
     /// The panels and details that the open lesson page or challenge selects.
@@ -51,7 +52,7 @@ impl Model {
         match &self.player().playback.opening {
             Some((name, _)) if view.nodes.is_empty() => name.clone(),
             Some(_) | None if self.preferences.has_class => view.name.clone(),
-            Some(_) | None => crate::words::live::name_with_tab_count(&view.name, view.tabs.roster.tabs.len()),
+            Some(_) | None => live::text::name_with_tab_count(&view.name, view.tabs.roster.tabs.len()),
         }
     }
 }

@@ -1,12 +1,12 @@
 //! Passes the source's responses to the runs, and updates playback and the undo history.
 
-use super::pair::Side;
-use super::playing::SeekTarget;
 use super::{Effect, Player};
+use crate::compare::model::Side;
 use crate::source::Response;
+use crate::timeline::playback::SeekTarget;
 
 impl Player {
-    pub(super) fn on_response(&mut self, response: Response) -> Vec<Effect> {
+    pub(crate) fn on_response(&mut self, response: Response) -> Vec<Effect> {
         match response {
             Response::Second { pair, response } if pair == self.comparisons.number => {
                 self.on_side_response(Side::B, *response)
@@ -17,7 +17,7 @@ impl Player {
     }
 
     /// Applies a response to the inspected run.
-    pub(super) fn on_inspected_response(&mut self, response: Response) -> Vec<Effect> {
+    pub(crate) fn on_inspected_response(&mut self, response: Response) -> Vec<Effect> {
         if self.run_mut().is_stale(&response) {
             return Vec::new();
         }

@@ -9,15 +9,15 @@ use quorumscope_lab::scenario::{Scenario, StepSummary};
 
 use super::Effect;
 use super::cursor::{Cursor, CursorLocation, to_record_time};
-use super::guide::Guide;
-use super::insight::Insight;
-use super::narration::Narration;
-use super::playing::{SIMULATE_AHEAD, SeekTarget};
 use super::selection::Selection;
 use crate::document::Document;
+use crate::inspector::model::Insight;
+use crate::narration::model::Narration;
+use crate::paper_figures::model::Guide;
 use crate::scene::motion::Micros;
 use crate::shared::Shared;
 use crate::source::{Capabilities, Expectation, Request, Response};
+use crate::timeline::playback::{SIMULATE_AHEAD, SeekTarget};
 
 /// The origin of a run's records.
 #[derive(Default)]
@@ -54,28 +54,28 @@ pub struct Run {
     pub narration: Narration,
     /// Steps that were skipped, and why.
     pub skipped: Vec<(Time, String)>,
-    pub(super) guide: Option<Guide>,
+    pub(crate) guide: Option<Guide>,
     /// The cursor's `view_version` counter and the selection that `insight` explains.
     insight_key: (u64, Option<Selection>),
     /// Operations that the user has proposed, which may still wait for a client to send them.
-    pub(super) proposed_operations: Vec<(Time, ClientOperation)>,
+    pub(crate) proposed_operations: Vec<(Time, ClientOperation)>,
     /// The nodes that the user has crashed, with the times.
     pub(super) manual_crashes: Vec<(Time, NodeId)>,
     /// The last command and its time, until the source has responded.
-    pub(super) last_command: Option<(Time, Command)>,
+    pub(crate) last_command: Option<(Time, Command)>,
     /// The choices of a lesson's question, as expectations for the source.
-    pub(super) choices: String,
+    pub(crate) choices: String,
     /// The number of the comparison, if the source's second engine computes this run.
-    pub(super) comparison: Option<u32>,
+    pub(crate) comparison: Option<u32>,
     /// The scenario that will replace `scenario` once the source has opened it.
     pub(super) requested_scenario: Option<Document>,
-    pub(super) requested_until: Micros,
+    pub(crate) requested_until: Micros,
     /// The number of runs that the engine has been asked for and has not opened yet. Only the last one is shown.
-    pub(super) pending_opens: u32,
+    pub(crate) pending_opens: u32,
     /// The cursor's destination once the records have arrived.
-    pub(super) seek_target: Option<SeekTarget>,
+    pub(crate) seek_target: Option<SeekTarget>,
     /// Whether the source has sent the last record.
-    pub(super) is_finished: bool,
+    pub(crate) is_finished: bool,
 }
 
 impl Run {
@@ -163,7 +163,7 @@ impl Run {
     }
 
     /// Updates `insight` if the selection or the position has changed.
-    pub(super) fn update_insight(&mut self, selection: Option<Selection>) {
+    pub(crate) fn update_insight(&mut self, selection: Option<Selection>) {
         let key = (self.cursor.view_version, selection);
         if self.insight_key == key {
             return;
@@ -182,7 +182,7 @@ impl Run {
     }
 
     /// Requests `scenario` from its start up to `until`. The cursor then moves to `seek_target`.
-    pub(super) fn load(&mut self, scenario: Document, until: Micros, seek_target: SeekTarget) -> Vec<Effect> {
+    pub(crate) fn load(&mut self, scenario: Document, until: Micros, seek_target: SeekTarget) -> Vec<Effect> {
         let request = Request::Open {
             scenario: scenario.text().into(),
             until: to_record_time(until),
@@ -197,13 +197,13 @@ impl Run {
     }
 
     /// Requests the records up to `time`.
-    pub(super) fn request_until(&mut self, time: Micros) -> Vec<Effect> {
+    pub(crate) fn request_until(&mut self, time: Micros) -> Vec<Effect> {
         self.requested_until = time;
         self.send(Request::Until(to_record_time(time)))
     }
 
     /// Requests a command at the cursor's time.
-    pub(super) fn execute(&mut self, command: Command) -> Vec<Effect> {
+    pub(crate) fn execute(&mut self, command: Command) -> Vec<Effect> {
         // A live cluster may need this command to reach its breakpoint.
         if !self.is_live() {
             self.seek_target = None;
@@ -227,7 +227,7 @@ impl Run {
     }
 
     /// Whether a response belongs to an abandoned run. The source keeps sending those until the next run opens.
-    pub(super) fn is_stale(&mut self, response: &Response) -> bool {
+    pub(crate) fn is_stale(&mut self, response: &Response) -> bool {
         let has_failed = matches!(response, Response::Failed { .. });
         let is_start_of_run = has_failed || matches!(response, Response::Opened { .. });
         if is_start_of_run {
@@ -241,7 +241,7 @@ impl Run {
     }
 
     /// Applies a response that is not stale.
-    pub(super) fn on_response(&mut self, response: Response, linger: Micros) -> Vec<Effect> {
+    pub(crate) fn on_response(&mut self, response: Response, linger: Micros) -> Vec<Effect> {
         match response {
             Response::Opened { scenario } => self.reset(Origin::Simulation, scenario.as_str().into()),
             Response::Records { records, known_until } => self.cursor.push_encoded(&records, known_until),
@@ -291,7 +291,7 @@ impl Run {
     }
 
     /// Moves the cursor to the location that it is waiting for, and returns whether the records have reached that.
-    pub(super) fn move_to_target_location(&mut self, linger: Micros) -> bool {
+    pub(crate) fn move_to_target_location(&mut self, linger: Micros) -> bool {
         let Some(SeekTarget::Location(location)) = self.seek_target else { return false };
         if self.cursor.known_until < location.time {
             return false;
@@ -314,7 +314,7 @@ impl Run {
     }
 
     /// Stores the source's current scenario, and caches the steps and subscriptions that the panels often read.
-    pub(super) fn store_scenario(&mut self, scenario: Document) {
+    pub(crate) fn store_scenario(&mut self, scenario: Document) {
         self.steps = Shared::new(scenario.parsed().map(Scenario::step_summaries).unwrap_or_default());
         self.subscribed = Shared::new(scenario.subscribed_prefixes());
         self.guide = Guide::for_scenario(&scenario);

@@ -6,7 +6,7 @@ use quorumscope_core::types::NodeId;
 pub use quorumscope_figure::shape::Selection;
 use strum::{EnumString, IntoStaticStr};
 
-use super::attacks::AttackDraft;
+use crate::attacks::model::AttackDraft;
 
 /// The effect of a click on the stage.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

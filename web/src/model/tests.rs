@@ -11,18 +11,18 @@ use quorumscope_core::types::{MonoTime, NodeId, RecordId, Time};
 use quorumscope_lab::scenario::Scenario;
 use quorumscope_lab::state::Liveness;
 
-use super::playing::OPENING_LEAD_MS;
 use super::selection::{Selection, Tool};
 use super::*;
 use crate::document::Document;
 use crate::scenarios;
 use crate::source::simulation::Engine;
 use crate::source::{Request, Response};
+use crate::timeline::playback::OPENING_LEAD_MS;
 
 /// A model with an engine that responds synchronously.
 pub(crate) struct Page {
     pub(crate) model: Model,
-    pub(super) engine: Engine,
+    pub(crate) engine: Engine,
 }
 
 impl Page {
@@ -44,7 +44,7 @@ impl Page {
 
     /// Follows a link.
     pub(crate) fn navigate(&mut self, fragment: &str) {
-        let effects = self.model.navigate(crate::link::parse(fragment));
+        let effects = self.model.navigate(crate::share::link::parse(fragment));
         self.perform(effects);
     }
 
@@ -74,7 +74,7 @@ impl Page {
     }
 
     /// Seeks to a time that may lie beyond the known records.
-    pub(super) fn seek(&mut self, time: Micros) {
+    pub(crate) fn seek(&mut self, time: Micros) {
         while self.model.run().cursor.known_until < time && !self.model.run().is_finished {
             self.dispatch(Action::Seek(self.model.run().cursor.known_until));
         }

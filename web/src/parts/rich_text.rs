@@ -5,8 +5,8 @@
 use quorumscope_figure::rich_text::{Span, spans};
 use yew::prelude::*;
 
-use super::glossary;
-use crate::js;
+use crate::glossary;
+use crate::js::embed;
 
 /// Renders `text`.
 pub fn formatted(text: &str) -> Html {
@@ -40,7 +40,7 @@ fn render(spans: &[Span]) -> Html {
 fn render_group(group: &[Span]) -> Html {
     let content: Html = group.iter().map(render_span).collect();
     let Some(url) = group.first().and_then(|span| span.href.as_deref()) else { return content };
-    match js::embed::resolve_link(url) {
+    match embed::resolve_link(url) {
         Some(href) => html! { <a class="text-link" {href} target="_blank" rel="noopener noreferrer">{ content }</a> },
         None => html! { <>{ content }{ format!(" ({url})") }</> },
     }
@@ -50,7 +50,7 @@ fn render_span(span: &Span) -> Html {
     let text = span.text.clone();
     match span.term {
         // A link cannot contain another control.
-        Some(term_index) if span.href.is_none() => styled(span, glossary::term(text, term_index)),
+        Some(term_index) if span.href.is_none() => styled(span, glossary::view::term(text, term_index)),
         Some(_) | None => styled(span, html! { { text } }),
     }
 }

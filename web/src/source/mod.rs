@@ -2,7 +2,7 @@
 //!
 //! A source accepts requests and responds asynchronously, in batches. It is a simulation in a worker (`worker`), the
 //! same simulation on the main thread if workers are unavailable (`simulation`), or a live cluster behind the relay
-//! (`live`). The page distinguishes them only by their capabilities.
+//! (`live::source`). The page distinguishes them only by their capabilities.
 
 use quorumscope_core::record::{Command, Record};
 use quorumscope_core::types::{NodeId, Time};
@@ -12,12 +12,9 @@ use quorumscope_view::View;
 use quorumscope_view::timeline::EncodedRecords;
 use serde::{Deserialize, Serialize};
 
-mod backlog;
-pub mod captions;
-pub mod file;
-pub mod live;
+use crate::rules::search;
+
 pub mod simulation;
-pub mod targeted_search;
 pub mod worker;
 
 /// A request from the page to a source.
@@ -50,7 +47,7 @@ pub enum Request {
         command: Command,
     },
     /// Work on the search with this number.
-    Search(u32, targeted_search::SearchRequest),
+    Search(u32, search::SearchRequest),
     /// Execute a command of the demo client on a live cluster, without a response.
     Background(Command),
 }
@@ -123,7 +120,7 @@ pub enum Response {
         capabilities: Capabilities,
     },
     /// The state of the search with this number.
-    Searched(u32, targeted_search::SearchReply),
+    Searched(u32, search::SearchReply),
     /// More records of a live cluster.
     Streamed {
         /// The new records, in order.

@@ -33,7 +33,7 @@ pub struct Engine {
     run: Option<Run>,
     keyframes: VecDeque<Run>,
     initial_run: Option<Run>,
-    searcher: super::targeted_search::Searcher,
+    searcher: crate::rules::search::Searcher,
     /// The engine of the second run of a pair.
     second_engine: Option<Box<Self>>,
     /// How many of the run's last expectations are choices of a question. They are not part of the scenario.

@@ -13,7 +13,7 @@ use yew::{Callback, Properties};
 
 use super::simulation::{Engine, LocalSource};
 use super::{Capabilities, Request, Response, Source};
-use crate::words::notice;
+use crate::notice;
 
 /// The props of the page.
 #[derive(PartialEq, Properties)]
@@ -48,7 +48,7 @@ impl WorkerSource {
         let on_error = {
             let on_response = on_response.clone();
             Closure::<dyn FnMut()>::new(move || {
-                on_response.emit(Response::Failed { reason: notice::WORKER_FAILED.into() })
+                on_response.emit(Response::Failed { reason: notice::text::WORKER_FAILED.into() })
             })
         };
         worker.set_onerror(Some(on_error.as_ref().unchecked_ref()));

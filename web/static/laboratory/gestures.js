@@ -1,5 +1,5 @@
 // Wheel and two-finger gestures on a time axis. An element's `data-gesture` names the shell command to send, and its
-// `.gesture-axis` spans the time window. `web/src/model/zoom.rs` applies the gesture.
+// `.gesture-axis` spans the time window. `web/src/timeline/zoom.rs` applies the gesture.
 
 /** @typedef {GlobalEventHandlers & HTMLOrSVGElement & Element} Surface An element with `data-gesture`. */
 

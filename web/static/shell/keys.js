@@ -11,11 +11,11 @@ const EVERYWHERE = ["home", "learn", "challenge", ...PLAYERS, "docs", "other"];
 
 /**
  * Each row is `[{ key: command }, pages, description]`. A key with a `null` command is handled by the focused
- * control. A test in `web/src/keys.rs` parses this table, so keep one row per line.
+ * control. A test in `web/src/shortcuts` parses this table, so keep one row per line.
  *
  * @type {KeyRow[]}
  */
-// biome-ignore format: one row per line, which a test in web/src/keys.rs reads
+// biome-ignore format: one row per line, which a test in web/src/shortcuts reads
 export const KEYS = [
   [{ Space: "play" }, ["learn", ...TIMELINES], "play, pause"],
   [{ "←": "step-back", "→": "step-forward" }, TIMELINES, "previous or next event"],

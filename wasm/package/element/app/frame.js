@@ -1,12 +1,12 @@
 // Runs the app in the frame of a `<quorum-scope>` element. ../app-player.js is the other end of the message channel,
-// and web/src/app/embed.rs calls `Host`.
+// and web/src/embed/app.rs calls `Host`.
 //
 // Any site may be the parent. It sends only data, and learns only about the run that it has requested.
 
 /** @import { Cluster } from "../api.js" */
 import { compileApp, startApp } from "./laboratory/start.js";
 
-/** @typedef {Record<string, unknown>} Options The options that `web/src/app/embed.rs` reads. */
+/** @typedef {Record<string, unknown>} Options The options that `web/src/embed/app.rs` reads. */
 /** @typedef {{ type: "quorum-scope:open", options: Options }} OpenMessage */
 /** @typedef {{ type: "call", method: string }} CallMessage */
 /** @typedef {{ type: "display", theme: string, visible: boolean }} DisplayMessage */

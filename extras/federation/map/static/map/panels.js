@@ -222,7 +222,7 @@ export function phase({ setup: { questions }, frame, page, picks }) {
 }
 
 /**
- * Renders a lesson page with the laboratory's markup and wording (`parts/learn.rs`).
+ * Renders a lesson page with the laboratory's markup and wording (`web/src/lesson/view.rs`).
  *
  * @param {AgentState} state
  */

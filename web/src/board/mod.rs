@@ -1,0 +1,3 @@
+//! The board, which shows the votes or blocks that Byzantine replicas hold.
+
+pub mod view;

@@ -1,0 +1,3 @@
+//! The page inside a `<quorum-scope>` element.
+
+pub mod app;

@@ -1,0 +1,53 @@
+//! The periods of a run whose records are missing.
+
+use quorumscope_core::record::{Body, Record};
+use quorumscope_core::types::Time;
+
+use crate::traces::restatement;
+
+/// A gap lasts from its record until the next delivered message or expired timer.
+#[derive(Default)]
+pub(crate) struct Gaps {
+    /// The start and end time of each gap that has ended, in order.
+    pub(crate) periods: Vec<(Time, Time)>,
+    open_since: Option<Time>,
+}
+
+impl Gaps {
+    /// Reads the next record.
+    pub(crate) fn observe(&mut self, record: &Record) {
+        // The gap at the start of a saved trace leaves no value stale.
+        if matches!(record.body, Body::Gap { .. }) && record.id.origin != restatement::ORIGIN {
+            self.open_since.get_or_insert(record.at);
+        } else if matches!(record.body, Body::Delivered { .. } | Body::DeadlineReached)
+            && let Some(start) = self.open_since.take()
+        {
+            self.periods.push((start, record.at));
+        }
+    }
+
+    /// Forgets the gaps that have ended before `time`.
+    pub(crate) fn forget_before(&mut self, time: Time) {
+        self.periods.retain(|(_, end)| *end >= time);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use quorumscope_core::types::{MonoTime, NodeId, RecordId};
+
+    use super::*;
+
+    #[test]
+    fn gap_ends_at_next_routine_record() {
+        let bodies =
+            [Body::DeadlineReached, Body::Gap { missing: Some(9) }, Body::SnapshotRequested, Body::DeadlineReached];
+        let mut gaps = Gaps::default();
+        for (sequence, body) in (1..).zip(bodies) {
+            let id = RecordId { origin: NodeId(0), sequence };
+            let at = Time(sequence * 10);
+            gaps.observe(&Record { id, cause: None, at, node: None, mono: MonoTime(0), body, evaluations: Vec::new() });
+        }
+        assert_eq!(gaps.periods, [(Time(20), Time(40))]);
+    }
+}

@@ -1,0 +1,49 @@
+//! The line below a live cluster that states the view's speed, with the controls of a teaching cluster.
+
+use yew::prelude::*;
+
+use crate::live::model::{FaultButton, LiveStatus, Pacing};
+use crate::live::text;
+use crate::model::Action;
+use crate::parts::click_handler;
+
+/// Renders the line.
+pub fn live_status((status, on_action): &(LiveStatus, Callback<Action>)) -> Html {
+    let (speed, duration) = match &status.pacing {
+        Some(Pacing::SlowMotion(period)) => {
+            (text::SLOW_MOTION, Some(text::real_duration(period, status.protocol, &status.names)))
+        }
+        Some(Pacing::CatchingUp) => (text::CATCHING_UP, None),
+        Some(Pacing::RealTime) => (text::REAL_TIME, None),
+        None => (text::RECORDING, None),
+    };
+    // A disabled button would lose the focus, so a button that cannot act right now only says so.
+    let fault_button = |button: &FaultButton| {
+        html! {
+            <button data-testid={button.id} aria-disabled={(!button.is_enabled).to_string()}
+                onclick={click_handler(on_action, Action::LiveFault(button.fault))}>{ &button.label }</button>
+        }
+    };
+    html! {
+        <>
+        if !status.fault_buttons.is_empty() {
+            <div class="live-faults">{ for status.fault_buttons.iter().map(fault_button) }</div>
+        }
+        <div class={classes!("live-status", duration.is_some().then_some("slow"))}>
+            <b data-testid="playback">{ speed }</b>
+            <p>
+                <span data-testid="episode">{ duration }</span>
+                <small>
+                    <span data-testid="history">{ text::history_length(status.history_seconds) }</span>
+                    if status.is_sampling { { " " }<span data-testid="sampling">{ text::SAMPLING }</span> }
+                </small>
+            </p>
+            if let Some(is_writing) = status.demo_client {
+                <button data-testid="demo-client" onclick={click_handler(on_action, Action::ToggleDemoClient)}>
+                    { if is_writing { text::STOP_WRITES } else { text::START_WRITES } }
+                </button>
+            }
+        </div>
+        </>
+    }
+}

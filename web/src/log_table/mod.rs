@@ -1,0 +1,3 @@
+//! The table of all nodes' logs.
+
+pub mod view;

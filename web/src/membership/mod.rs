@@ -1,0 +1,4 @@
+//! The controls for membership changes.
+
+pub mod text;
+pub mod view;

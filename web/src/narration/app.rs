@@ -1,0 +1,116 @@
+//! The caption below the picture.
+//!
+//! The caption is the narrator's, unless the page has something more urgent to say. A share link's note appears above
+//! it.
+
+use quorumscope_figure::glossary::literal;
+use yew::prelude::*;
+
+use super::model::Narration;
+use super::text;
+use super::view::{self, CaptionProps, EpisodesProps};
+use crate::app::App;
+use crate::glossary::view::with_tooltips;
+use crate::model::selection::Tool;
+use crate::parts::part::memoized;
+use crate::text::computing_status;
+use crate::{hints, js, live, menu};
+
+impl App {
+    /// The caption below the picture, with the note and the notice.
+    pub(crate) fn caption(&self) -> Html {
+        let model = &self.model;
+        let has_episodes = !model.run().narration.episodes.is_empty();
+        html! {
+            <div class="caption narrated">
+                { self.docked_menu() }
+                { self.note() }
+                { self.phase_strip() }
+                if let Some(text) = self.caption_replacement() {
+                    <p class="hint" data-testid="hint">{ with_tooltips(&text) }</p>
+                } else {
+                    { self.narrated_caption(self.suggestion()) }
+                }
+                if has_episodes {
+                    <div class="what-happened">
+                        <button popovertarget="episodes" data-testid="what-happened">{ text::EPISODES }</button>
+                        <div id="episodes" popover="auto" role="group" aria-label={text::EPISODES}>{ self.episode_list() }</div>
+                    </div>
+                }
+                { self.notice() }
+            </div>
+        }
+    }
+
+    /// Whether the narrator shares the line of a paper's stages, because the screen has no picture or no space for two
+    /// captions.
+    pub(crate) fn narrates_in_stage_bar(&self) -> bool {
+        let model = &self.model;
+        if model.laboratory.stages().is_empty() {
+            return false;
+        }
+        !model.shown_views().has_picture() || self.viewport().is_phone() || model.preferences.lecture
+    }
+
+    /// The phases of the main event.
+    pub(crate) fn phase_strip(&self) -> Html {
+        let caption = &self.model.run().narration.caption;
+        memoized((caption.phases, caption.phase), view::phase_strip)
+    }
+
+    /// The narrator's two lines. A `suggestion` takes the place of the reason.
+    pub(crate) fn narrated_caption(&self, suggestion: Option<String>) -> Html {
+        let caption = self.model.run().narration.caption.clone();
+        let has_glossary = self.model.is_laboratory();
+        memoized(CaptionProps { caption, suggestion, has_glossary, on_action: self.on_action.clone() }, view::caption)
+    }
+
+    /// The latest episodes, each of which can be replayed.
+    pub(crate) fn episode_list(&self) -> Html {
+        let Narration { episodes, begun_count, .. } = &self.model.run().narration;
+        let props =
+            EpisodesProps { episodes: episodes.clone(), begun_count: *begun_count, on_action: self.on_action.clone() };
+        memoized(props, view::episode_list)
+    }
+
+    /// The element from which screen readers announce the caption.
+    pub(crate) fn live_region(&self) -> Html {
+        html! { <p class="aloud" aria-live="polite" data-testid="narration">{ self.model.player().announcement() }</p> }
+    }
+
+    /// Says that playback skips ahead, or suggests what to try if the cluster has nothing to do.
+    fn suggestion(&self) -> Option<String> {
+        if self.model.player().is_fast_forwarding() {
+            return Some(hints::text::FAST_FORWARDING.into());
+        }
+        if !self.model.offers_suggestion() {
+            return None;
+        }
+        let run = self.model.run();
+        let device =
+            if js::matches_media("(hover: none)") { hints::text::Device::Touch } else { hints::text::Device::Keyboard };
+        hints::model::next_hint(&run.cursor.view, run.capabilities(), device)
+    }
+
+    /// The text that replaces the narrator's caption, if any.
+    fn caption_replacement(&self) -> Option<String> {
+        let model = &self.model;
+        let player = model.player();
+        if let Some(computing) = player.computing() {
+            return Some(computing_status(&computing));
+        }
+        if matches!(player.tool, Tool::Partition(_)) && !model.shown_views().has_lanes() {
+            return Some(menu::text::PARTITION_HINT.into());
+        }
+        if let Some(age) = model.laboratory.staleness_warning() {
+            return Some(age);
+        }
+        if let Some(caption) = player.step_caption() {
+            return Some(literal(&caption));
+        }
+        if model.is_projector() && player.follows_stream() && model.laboratory.has_native_node() {
+            return Some(live::text::SCAN_PROMPT.into());
+        }
+        model.laboratory.first_suggestion().map(String::from)
+    }
+}

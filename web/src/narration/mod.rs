@@ -1,0 +1,8 @@
+//! The narrator: the caption below the picture, the strip of phases and the list of episodes.
+//!
+//! The laboratory chooses and words the main event. This module shows it.
+
+pub mod app;
+pub mod model;
+pub mod text;
+pub mod view;

@@ -1,0 +1,12 @@
+//! Text for the narrator's controls.
+
+/// Accessible name of the strip of phases.
+pub const PHASES: &str = "Phases";
+/// The link from a caption to the debugger.
+pub const SHOW_RULE: &str = "Show the rule";
+/// The heading of the list of episodes.
+pub const EPISODES: &str = "What happened";
+/// The text in place of an empty list.
+pub const NO_EPISODES: &str = "No fault, election or snapshot so far.";
+/// The note below the list.
+pub const REPLAY_HINT: &str = "Select a line to see it again.";

@@ -1,0 +1,83 @@
+//! The narrator's parts: the strip of phases, the caption and the list of episodes.
+
+use quorumscope_figure::glossary;
+use quorumscope_view::captions::{Caption, Episode, Topic};
+use yew::prelude::*;
+
+use super::model::NarrationAction;
+use super::text;
+use crate::glossary::view::with_tooltips;
+use crate::model::Action;
+use crate::parts::click_handler;
+use crate::shared::Shared;
+use crate::toolbar::view::close_menus_and_dispatch;
+
+/// Renders the names of the phases, and marks the one with the index `current`.
+pub fn phase_strip((phases, current): &(&'static [&'static str], usize)) -> Html {
+    let item = |(index, name): (usize, &&'static str)| {
+        html! { <li class={(index < *current).then_some("past")} aria-current={(index == *current).then_some("step")}>{ *name }</li> }
+    };
+    html! { <ol class="phases" aria-label={text::PHASES} data-testid="phases">{ for phases.iter().enumerate().map(item) }</ol> }
+}
+
+/// The props of [`caption`].
+#[derive(PartialEq)]
+pub struct CaptionProps {
+    /// The main event.
+    pub caption: Shared<Caption>,
+    /// A text with glossary markup that replaces the reason.
+    pub suggestion: Option<String>,
+    /// Whether the screen has the glossary that explains the marked terms.
+    pub has_glossary: bool,
+    /// Callback that dispatches actions to the model.
+    pub on_action: Callback<Action>,
+}
+
+/// Renders the headline, and below it the reason with the link to its rule.
+pub fn caption(CaptionProps { caption, suggestion, has_glossary, on_action }: &CaptionProps) -> Html {
+    let class = classes!("hint", (caption.topic == Some(Topic::Violation)).then_some("violated"));
+    let reason = suggestion.as_ref().unwrap_or(&caption.principle);
+    html! {
+        <p {class} data-testid="hint">
+            <b>{ &caption.headline }</b>{ " " }
+            if !caption.detail.is_empty() { <span class="detail">{ &caption.detail }{ " " }</span> }
+            <span class="reason">if *has_glossary { { with_tooltips(reason) } } else { { glossary::plain(reason) } }{ " " }</span>
+            { rule_button(caption, on_action) }
+        </p>
+    }
+}
+
+/// Renders the link to the rule of `caption`, if it has one.
+pub fn rule_button(caption: &Caption, on_action: &Callback<Action>) -> Html {
+    let Some(link) = caption.rule else { return Html::default() };
+    let onclick = click_handler(on_action, Action::Narration(NarrationAction::ShowRule(link)));
+    html! { <button class="show-rule" data-testid="show-rule" {onclick}>{ text::SHOW_RULE }</button> }
+}
+
+/// The props of [`episode_list`].
+#[derive(PartialEq)]
+pub struct EpisodesProps {
+    /// The episodes, oldest first.
+    pub episodes: Shared<Vec<Episode>>,
+    /// The number of episodes that have begun at the cursor.
+    pub begun_count: usize,
+    /// Callback that dispatches actions to the model.
+    pub on_action: Callback<Action>,
+}
+
+/// Renders one button for each episode, which replays it. A list in a popover closes, so that the replay is visible.
+pub fn episode_list(EpisodesProps { episodes, begun_count, on_action }: &EpisodesProps) -> Html {
+    let item = |(index, episode): (usize, &Episode)| {
+        let is_current = index + 1 == *begun_count;
+        let onclick = close_menus_and_dispatch(on_action, Action::Narration(NarrationAction::Replay(episode.at)));
+        html! {
+            <li><button aria-current={is_current.then_some("step")} data-testid="episode-line" {onclick}>{ &episode.text }{ "." }</button></li>
+        }
+    };
+    html! {
+        <div class="episodes">
+            <ol>{ for episodes.iter().enumerate().map(item) }</ol>
+            <small>{ text::REPLAY_HINT }</small>
+        </div>
+    }
+}

@@ -1,0 +1,4 @@
+//! The switches for Pre-Vote and CheckQuorum.
+
+pub mod model;
+pub mod view;

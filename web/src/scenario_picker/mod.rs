@@ -1,0 +1,5 @@
+//! The scenario picker, and its search over all content of the page.
+
+pub mod search;
+pub mod text;
+pub mod view;

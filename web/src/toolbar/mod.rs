@@ -1,0 +1,4 @@
+//! The Laboratory's tool bar.
+
+pub mod text;
+pub mod view;
