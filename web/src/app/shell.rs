@@ -138,7 +138,7 @@ fn open_embed_page(model: &Model) {
     let at_ms = format!("{}.{:03}", at_us / 1000, at_us % 1000);
     let scenario = ("scenario", model.run().scenario.text());
     if model.player().sheet == Some(Sheet::Debugger) {
-        js::files::open_snippets(&[("debugger", &model.player().stepper_link()), ("start", &at_ms), scenario]);
+        js::files::open_snippets(&[("debugger", &model.player().debugger_link()), ("start", &at_ms), scenario]);
         return;
     }
 

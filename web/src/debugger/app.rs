@@ -16,13 +16,18 @@ use crate::{inspector, js, menu, toolbar};
 impl App {
     /// The heading of the selected step.
     pub(crate) fn step_title(&self) -> Option<String> {
-        self.model.player().stepper.step.as_ref().map(|step| text::step_title(step.node, &step.input.name, &step.names))
+        self.model
+            .player()
+            .debugger
+            .step
+            .as_ref()
+            .map(|step| text::step_title(step.node, &step.input.name, &step.names))
     }
 
     /// Renders the debugger.
-    pub(crate) fn stepper_panel(&self) -> Html {
+    pub(crate) fn debugger_panel(&self) -> Html {
         let model = &self.model;
-        let state = &model.player().stepper;
+        let state = &model.player().debugger;
         // The protocol is unknown until the run has opened.
         if model.run().cursor.view.nodes.is_empty() {
             return Html::default();
@@ -53,7 +58,7 @@ impl App {
             context,
             on_action: self.on_action.clone(),
         };
-        memoized(props, view::stepper)
+        memoized(props, view::debugger)
     }
 
     /// Describes the run's first violation. Also returns its time, unless the picture already shows a violation.
@@ -69,7 +74,7 @@ impl App {
     /// Returns the sentence above the rules, and the button that follows it.
     fn step_status(&self) -> (&str, Option<(&'static str, StepAction)>) {
         let model = &self.model;
-        let state = &model.player().stepper;
+        let state = &model.player().debugger;
         if model.player().awaits_breakpoint() {
             return (text::SEARCHING, Some((menu::text::CANCEL, StepAction::Cancel)));
         }
@@ -109,7 +114,7 @@ impl App {
 
     /// Scrolls to the selected rule if it has changed. Other renders leave the list where the user has scrolled it.
     pub(crate) fn reveal_rule(&mut self) {
-        let state = &self.model.player().stepper;
+        let state = &self.model.player().debugger;
         let selected_rule = (state.step.as_ref().map(|step| step.id), state.row, state.tab);
         if self.revealed_rule != selected_rule {
             self.revealed_rule = selected_rule;

@@ -44,11 +44,11 @@ fn open_at_rejection() -> Page {
 }
 
 fn current_step(page: &Page) -> Shared<Step> {
-    page.model.player().stepper.step.clone().expect("a step is shown")
+    page.model.player().debugger.step.clone().expect("a step is shown")
 }
 
 fn selected_outcome(page: &Page) -> Option<RuleOutcome> {
-    page.model.player().stepper.selected_row().expect("a rule is selected").outcome
+    page.model.player().debugger.selected_row().expect("a rule is selected").outcome
 }
 
 #[test]
@@ -57,7 +57,7 @@ fn breakpoint_stops_before_rejection() {
     let rejecting_step = current_step(&page);
     assert_eq!(rejecting_step.node, NodeId(3));
     assert_eq!(page.model.player().step_moment(), Some(Moment::Before));
-    assert_eq!(page.model.player().stepper.selected_row().unwrap().values, "log[3].term = 1, prevLogTerm = 2");
+    assert_eq!(page.model.player().debugger.selected_row().unwrap().values, "log[3].term = 1, prevLogTerm = 2");
     assert!(rejecting_step.rules.iter().any(|row| row.rule.name == "append.store" && row.outcome.is_none()));
     assert_eq!(page.model.player().compared().unwrap().entries.len(), 2);
 
@@ -68,7 +68,7 @@ fn breakpoint_stops_before_rejection() {
     page.dispatch(Action::Seek(Micros(900_000.0)));
     assert!(page.model.player().compared().is_none());
     page.dispatch(Action::Step(StepAction::RunUntil(PREVIOUS_ENTRY_CHECK)));
-    let earlier_hit = page.model.player().stepper.earlier_hit.expect("an earlier rejection is offered");
+    let earlier_hit = page.model.player().debugger.earlier_hit.expect("an earlier rejection is offered");
     page.dispatch(Action::Step(StepAction::Go(Selection::Record(earlier_hit))));
     assert_eq!(current_step(&page).node, rejecting_step.node);
     assert_eq!(selected_outcome(&page), Some(RuleOutcome::Failed));
@@ -124,8 +124,8 @@ fn breakpoint_without_hit_is_bounded() {
     });
     page.dispatch(Action::Step(StepAction::RunUntil("snapshot.term")));
     let cursor = &page.model.run().cursor;
-    let stepper = &page.model.player().stepper;
-    assert!(stepper.status.contains("does not reject anything"), "{}", stepper.status);
+    let debugger = &page.model.player().debugger;
+    assert!(debugger.status.contains("does not reject anything"), "{}", debugger.status);
     assert!(page.model.run().has_reached_seek_target());
     assert_eq!(cursor.time, Micros::ZERO);
     assert!((10e6..15e6).contains(&cursor.known_until.0));
@@ -168,8 +168,8 @@ fn link_restores_step_and_tab() {
     restored.navigate(&link::make_fragment(&page.model, true).unwrap());
     assert!(restored.model.preferences.lecture);
     assert_eq!(current_step(&restored).id, current_step(&page).id);
-    assert_eq!(restored.model.player().stepper.row, Some(0));
-    assert_eq!(restored.model.player().stepper.tab, Tab::State);
+    assert_eq!(restored.model.player().debugger.row, Some(0));
+    assert_eq!(restored.model.player().debugger.tab, Tab::State);
 }
 
 #[test]
@@ -195,7 +195,7 @@ fn lessons_and_challenges_hide_their_future() {
     page.dispatch(Action::Challenge(ChallengeAction::Open(challenge, String::new())));
     page.dispatch(Action::Sheet(Some(Sheet::Debugger)));
     page.dispatch(Action::Step(StepAction::Next));
-    assert!(page.model.player().stepper.status.starts_with("There is no further step"));
+    assert!(page.model.player().debugger.status.starts_with("There is no further step"));
 }
 
 #[test]
@@ -226,7 +226,7 @@ fn rule_links_open_at_their_rules() {
             page.dispatch(Action::Step(StepAction::AllRules("")));
             page.model.player_mut().open_at_rule(&rule.name);
             page.dispatch(Action::Frame(0.0));
-            let selected_row = page.model.player().stepper.selected_row();
+            let selected_row = page.model.player().debugger.selected_row();
             let is_at_rule = selected_row.is_some_and(|row| row.rule.name == rule.name && row.outcome.is_some());
             if !is_at_rule {
                 missing.push((run.scenario.id, &rule.name));
@@ -243,7 +243,7 @@ fn stage_explains_first_rejection() {
     assert_eq!(current_step(&page).input.name, "the reply “AppendEntries matched 2”");
     page.dispatch(Action::Step(StepAction::Replay));
     assert_eq!(selected_outcome(&page), Some(RuleOutcome::Waived));
-    assert_eq!(page.model.player().stepper.status.as_str(), "");
+    assert_eq!(page.model.player().debugger.status.as_str(), "");
 }
 
 #[test]
@@ -258,7 +258,7 @@ fn replay_reports_earlier_divergence() {
             page.dispatch(Action::Step(StepAction::RunUntil(rule)));
         }
         page.dispatch(Action::Step(StepAction::Replay));
-        assert_eq!(page.model.player().stepper.status, status);
+        assert_eq!(page.model.player().debugger.status, status);
     }
 }
 

@@ -100,7 +100,7 @@ fn section(title: &str, mut children: Vec<Html>) -> Html {
 }
 
 /// Renders the debugger.
-pub fn stepper(props: &Props) -> Html {
+pub fn debugger(props: &Props) -> Html {
     let Some(paper) = props.protocol.paper() else { return Html::default() };
     let step = props.step.as_deref();
     let mut tabs = vec![Tab::Rules];

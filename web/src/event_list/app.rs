@@ -19,12 +19,12 @@ impl App {
         html! {
             <div class="debugger">
                 { memoized(NodesProps { view: model.run().cursor.view.clone(), selected, on_action: self.on_action.clone() }, node_table::view::node_table) }
-                <Events filter={model.player().debugger.filter.clone()} has_messages={model.player().debugger.has_messages}
+                <Events filter={model.player().events.filter.clone()} has_messages={model.player().events.has_messages}
                     list={list.view.clone()} playing={model.player().playback.playing} on_action={self.on_action.clone()} />
                 <div class="event-detail" data-testid="event-detail">
                     if let Some(title) = self.step_title() {
                         <p class="title">{ title }</p>
-                        { self.stepper_panel() }
+                        { self.debugger_panel() }
                     } else if model.player().selection.is_some() {
                         { self.inspector() }
                     } else {

@@ -12,9 +12,9 @@ use crate::model::selection::{Selection, Sheet};
 use crate::model::{Effect, Player};
 use crate::shared::Shared;
 
-/// An input from the debugging views.
+/// An input from the event list.
 #[derive(Clone, Debug, PartialEq)]
-pub enum DebugAction {
+pub enum EventListAction {
     /// Set the search text.
     Filter(String),
     /// Choose whether the list includes messages between nodes.
@@ -29,20 +29,20 @@ pub enum DebugAction {
     Go(u64),
 }
 
-/// The state of the debugging views.
+/// The state of the event list.
 #[derive(Default)]
-pub struct Debugger {
+pub struct EventsPanel {
     /// The filter as typed.
     pub filter: String,
     /// Whether the list includes messages between nodes.
     pub has_messages: bool,
-    /// The event list. `None` while the views are closed.
+    /// The event list. `None` while the panel is closed.
     pub list: Option<EventList>,
     /// The run that the list refers to: its number, and its side in a comparison.
     run: (u32, Option<Side>),
 }
 
-impl Debugger {
+impl EventsPanel {
     /// The times of the search's matches, while the list is open and has any.
     #[must_use]
     pub fn hits(&self) -> Option<Shared<Vec<Time>>> {
@@ -51,30 +51,30 @@ impl Debugger {
 }
 
 impl Player {
-    pub(crate) fn on_debug_action(&mut self, action: DebugAction) -> Vec<Effect> {
-        let debugger = &mut self.debugger;
+    pub(crate) fn on_event_list_action(&mut self, action: EventListAction) -> Vec<Effect> {
+        let events = &mut self.events;
         match action {
-            DebugAction::Filter(filter) => {
-                debugger.filter = filter;
-                debugger.list = Some(EventList::default());
+            EventListAction::Filter(filter) => {
+                events.filter = filter;
+                events.list = Some(EventList::default());
             }
-            DebugAction::Messages(has_messages) => {
-                debugger.has_messages = has_messages;
-                debugger.list = Some(EventList::default());
+            EventListAction::Messages(has_messages) => {
+                events.has_messages = has_messages;
+                events.list = Some(EventList::default());
             }
-            DebugAction::Scroll(first) => {
-                if let Some(list) = &mut debugger.list {
+            EventListAction::Scroll(first) => {
+                if let Some(list) = &mut events.list {
                     list.view.first = first;
                 }
             }
             // `sync_event_list` indexes a chunk after every action.
-            DebugAction::Index => {}
-            DebugAction::Move(rows) => {
-                if let Some(position) = debugger.list.as_ref().and_then(|list| list.neighbour_position(rows)) {
+            EventListAction::Index => {}
+            EventListAction::Move(rows) => {
+                if let Some(position) = events.list.as_ref().and_then(|list| list.neighbour_position(rows)) {
                     return self.go_to_event(position).unwrap_or_default();
                 }
             }
-            DebugAction::Go(position) => return self.go_to_event(position).unwrap_or_default(),
+            EventListAction::Go(position) => return self.go_to_event(position).unwrap_or_default(),
         }
         Vec::new()
     }
@@ -88,7 +88,7 @@ impl Player {
         let selection =
             if departure.is_some() { Selection::Message(record.id, 0) } else { Selection::Record(record.id) };
 
-        self.debugger.list.as_mut()?.reselect();
+        self.events.list.as_mut()?.reselect();
         self.selection = Some(selection);
         self.stop_playback();
         self.seek_position(self.run().cursor.event_end(departure.unwrap_or(position + 1)));
@@ -98,13 +98,13 @@ impl Player {
     /// Keeps the event list in step with the records, the cursor and the selection.
     pub(crate) fn sync_event_list(&mut self) {
         if self.sheet == Some(Sheet::Events) {
-            self.debugger.list.get_or_insert_default();
+            self.events.list.get_or_insert_default();
         } else {
-            self.debugger.list = None;
+            self.events.list = None;
         }
 
         let shown_run = (self.run_number, self.pair().map(|pair| pair.inspected));
-        let Debugger { filter, has_messages, list: Some(list), run } = &mut self.debugger else { return };
+        let EventsPanel { filter, has_messages, list: Some(list), run } = &mut self.events else { return };
         if *run != shown_run {
             *run = shown_run;
             *list = EventList::default();

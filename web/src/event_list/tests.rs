@@ -5,7 +5,7 @@ use quorumscope_core::types::{NodeId, Time};
 use quorumscope_lab::scenario::{Scenario, completions};
 
 use super::index::{ListView, RENDERED_ROWS};
-use super::model::DebugAction;
+use super::model::EventListAction;
 use crate::document::Document;
 use crate::model::selection::{Sheet, Views};
 use crate::model::tests::Page;
@@ -25,22 +25,22 @@ fn open_built_in(id: &str) -> Page {
     open_scenario(scenarios::by_id(id).expect("a built-in scenario").toml)
 }
 
-fn apply_to_list(page: &mut Page, action: DebugAction) -> ListView {
+fn apply_to_list(page: &mut Page, action: EventListAction) -> ListView {
     page.dispatch(Action::Sheet(Some(Sheet::Events)));
-    page.dispatch(Action::Debug(action));
-    page.model.player().debugger.list.as_ref().expect("the list is open").view.clone()
+    page.dispatch(Action::EventList(action));
+    page.model.player().events.list.as_ref().expect("the list is open").view.clone()
 }
 
 #[test]
 fn selected_event_is_explained_at_its_time() {
     let mut page = Page::with_first_scenario();
-    let list = apply_to_list(&mut page, DebugAction::Filter("became leader".into()));
+    let list = apply_to_list(&mut page, EventListAction::Filter("became leader".into()));
     let [elected] = &list.rows[..] else { panic!("{:?}", list.rows) };
     assert_eq!(list.passed, 0);
     assert_eq!(page.model.run().cursor.view.leader(), None);
-    assert_eq!(*page.model.player().debugger.hits().expect("one hit"), [elected.at]);
+    assert_eq!(*page.model.player().events.hits().expect("one hit"), [elected.at]);
 
-    let after = apply_to_list(&mut page, DebugAction::Go(elected.position));
+    let after = apply_to_list(&mut page, EventListAction::Go(elected.position));
     assert_eq!(after.passed, 1);
     assert_eq!(after.selected, Some(0));
     assert_eq!(page.model.run().cursor.time, Micros::from(elected.at));
@@ -51,14 +51,14 @@ fn selected_event_is_explained_at_its_time() {
 fn moves_visit_simultaneous_messages() {
     for (scenario, query) in [("leader-lost", "vote request"), ("pbft-normal-case", "prepare")] {
         let mut page = open_built_in(scenario);
-        apply_to_list(&mut page, DebugAction::Messages(true));
-        let total = apply_to_list(&mut page, DebugAction::Filter(query.into())).total;
+        apply_to_list(&mut page, EventListAction::Messages(true));
+        let total = apply_to_list(&mut page, EventListAction::Filter(query.into())).total;
         assert!(total > 3, "{scenario}");
-        apply_to_list(&mut page, DebugAction::Move(isize::MIN));
+        apply_to_list(&mut page, EventListAction::Move(isize::MIN));
         for row in 1..total {
-            assert_eq!(apply_to_list(&mut page, DebugAction::Move(1)).selected, Some(row));
+            assert_eq!(apply_to_list(&mut page, EventListAction::Move(1)).selected, Some(row));
         }
-        assert_eq!(apply_to_list(&mut page, DebugAction::Move(-1)).selected, Some(total - 2));
+        assert_eq!(apply_to_list(&mut page, EventListAction::Move(-1)).selected, Some(total - 2));
     }
 }
 
@@ -66,18 +66,18 @@ fn moves_visit_simultaneous_messages() {
 fn long_list_is_complete_and_survives_dropped_records() {
     let mut page = open_scenario("protocol = 'raft'\nnodes = 5\nuntil = '30s'");
     page.seek(Micros(30_000_000.0));
-    let mut list = apply_to_list(&mut page, DebugAction::Messages(true));
+    let mut list = apply_to_list(&mut page, EventListAction::Messages(true));
     assert!(list.unindexed > 0);
     while list.unindexed > 0 {
-        list = apply_to_list(&mut page, DebugAction::Index);
+        list = apply_to_list(&mut page, EventListAction::Index);
     }
     assert_eq!(list.rows[0].at, Time(0));
     assert_eq!(list.rows.len(), RENDERED_ROWS);
     assert_eq!(list.passed, list.total);
 
-    let before = apply_to_list(&mut page, DebugAction::Scroll(list.total / 2));
+    let before = apply_to_list(&mut page, EventListAction::Scroll(list.total / 2));
     page.model.player_mut().run_mut().cursor.drop_oldest(1_000, Micros::ZERO);
-    let after = apply_to_list(&mut page, DebugAction::Go(before.rows[0].position));
+    let after = apply_to_list(&mut page, EventListAction::Go(before.rows[0].position));
     assert!(after.is_truncated);
     assert!(!before.is_truncated);
     assert_eq!(*after.rows, *before.rows);
@@ -88,11 +88,11 @@ fn long_list_is_complete_and_survives_dropped_records() {
 #[test]
 fn list_forgets_events_of_undone_edit() {
     let mut page = Page::with_first_scenario();
-    apply_to_list(&mut page, DebugAction::Filter("crashed".into()));
+    apply_to_list(&mut page, EventListAction::Filter("crashed".into()));
     page.dispatch(Action::Execute(Command::Crash(NodeId(2))));
-    assert_eq!(apply_to_list(&mut page, DebugAction::Index).rows[0].text, "n2 crashed");
+    assert_eq!(apply_to_list(&mut page, EventListAction::Index).rows[0].text, "n2 crashed");
     page.dispatch(Action::Undo);
-    let list = apply_to_list(&mut page, DebugAction::Index);
+    let list = apply_to_list(&mut page, EventListAction::Index);
     assert_eq!(list.total, 0);
     assert_eq!(list.rows.len(), 0);
 }
@@ -104,7 +104,7 @@ fn idle_client_lists_one_session_attempt() {
             "protocol = '{protocol}'\nnodes = 7\nprotocol-config.election_timeout = ['10s', '20s']"
         ));
         page.dispatch(Action::Sheet(Some(Sheet::Events)));
-        let list = &page.model.player().debugger.list.as_ref().expect("the list is open").view;
+        let list = &page.model.player().events.list.as_ref().expect("the list is open").view;
         assert_eq!(list.rows.iter().filter(|row| row.text.contains("c1")).count(), 1, "{:?}", list.rows);
     }
 }
@@ -203,7 +203,7 @@ fn unrelated_key_gets_one_suggestion() {
 fn search_and_end_cover_the_scenario_script() {
     let mut page = Page::empty();
     page.navigate("#scenario=pbft-silent-primary");
-    let list = apply_to_list(&mut page, DebugAction::Filter("became primary".into()));
+    let list = apply_to_list(&mut page, EventListAction::Filter("became primary".into()));
     let view_change = list.rows.first().expect("the view change is listed").at;
     assert_eq!(list.searched_until, Some(Time(6_000_000)));
     assert!(page.model.player().timeline_window().1 > Micros::from(view_change));

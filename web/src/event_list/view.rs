@@ -9,7 +9,7 @@ use web_sys::Element;
 use yew::prelude::*;
 
 use super::index::{ListView, ListedEvent};
-use super::model::DebugAction;
+use super::model::EventListAction;
 use super::text;
 use crate::js;
 use crate::model::Action;
@@ -103,7 +103,7 @@ impl Component for Events {
         // During playback, each frame indexes a chunk.
         if props.list.unindexed > 0 && !props.playing {
             let on_action = props.on_action.clone();
-            js::set_timeout(0, move || on_action.emit(Action::Debug(DebugAction::Index)));
+            js::set_timeout(0, move || on_action.emit(Action::EventList(EventListAction::Index)));
         }
     }
 }
@@ -141,7 +141,7 @@ impl Events {
         let top_row = usize::try_from(scroller.scroll_top()).unwrap_or(0) / ROW_HEIGHT;
         let first_row = (top_row / OVERSCAN).saturating_sub(1) * OVERSCAN;
         if first_row != props.list.first {
-            props.on_action.emit(Action::Debug(DebugAction::Scroll(first_row)));
+            props.on_action.emit(Action::EventList(EventListAction::Scroll(first_row)));
         }
     }
 }
@@ -162,15 +162,15 @@ fn key_handler(on_action: &Callback<Action>, in_list: bool) -> Callback<Keyboard
             _ => return,
         };
         event.prevent_default();
-        on_action.emit(Action::Debug(DebugAction::Move(rows)));
+        on_action.emit(Action::EventList(EventListAction::Move(rows)));
     })
 }
 
 fn search_form((filter, has_messages, on_action): &(String, bool, Callback<Action>)) -> Html {
-    let on_input =
-        on_action.reform(|event: InputEvent| Action::Debug(DebugAction::Filter(js::field::target_value(&event))));
-    let on_toggle =
-        on_action.reform(|event: Event| Action::Debug(DebugAction::Messages(js::field::is_target_checked(&event))));
+    let on_input = on_action
+        .reform(|event: InputEvent| Action::EventList(EventListAction::Filter(js::field::target_value(&event))));
+    let on_toggle = on_action
+        .reform(|event: Event| Action::EventList(EventListAction::Messages(js::field::is_target_checked(&event))));
     html! {
         <div class="filter" role="search">
             <input id="event-search" type="text" aria-label={text::FILTER} placeholder={text::SEARCH_PLACEHOLDER} autocomplete="off" maxlength="80"
@@ -201,7 +201,7 @@ fn event_row((event, state, on_action): &(ListedEvent, RowState, Callback<Action
         order.is_gt().then_some("ahead"),
     );
     html! {
-        <li {class} id={row_id(event)} role="option" aria-selected={is_selected.to_string()} onclick={click_handler(on_action, Action::Debug(DebugAction::Go(event.position)))}>
+        <li {class} id={row_id(event)} role="option" aria-selected={is_selected.to_string()} onclick={click_handler(on_action, Action::EventList(EventListAction::Go(event.position)))}>
             <time>{ format_time(event.at) }</time><span>{ &event.text }</span>
         </li>
     }

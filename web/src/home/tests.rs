@@ -267,7 +267,7 @@ fn rule_link_opens_the_step_in_the_laboratory() {
         page.dispatch(Action::Narration(NarrationAction::ShowRule(link)));
 
         let player = page.model.player();
-        let selected_row = player.stepper.step.as_ref().zip(player.stepper.row).map(|(step, row)| &step.rules[row]);
+        let selected_row = player.debugger.step.as_ref().zip(player.debugger.row).map(|(step, row)| &step.rules[row]);
         assert!(page.model.is_laboratory() && player.selection.is_some());
         assert_eq!(player.sheet, Some(if rule.is_some() { Sheet::Debugger } else { Sheet::Inspector }));
         assert_eq!(selected_row.map(|row| row.rule.name.as_str()), rule);

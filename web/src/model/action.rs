@@ -73,8 +73,8 @@ pub enum Action {
     Search(rules::model::SearchAction),
     /// Edit the scenario.
     Edit(editor::model::EditAction),
-    /// Use the node table or the event list.
-    Debug(event_list::model::DebugAction),
+    /// Use the event list.
+    EventList(event_list::model::EventListAction),
     /// Use the protocol debugger.
     Step(debugger::model::StepAction),
     /// Follow a link of the caption or of the list of episodes.

@@ -162,7 +162,7 @@ impl Laboratory {
         }
         player.views = link.views;
         player.note = link.note;
-        player.open_stepper_link(&link.debugger);
+        player.open_debugger_link(&link.debugger);
         if let Some(rule) = link.breakpoint {
             player.open_at_rule(&rule);
         }

@@ -270,7 +270,7 @@ impl Model {
             if self.is_laboratory() { self.laboratory.sync_search(previous_time, is_frame) } else { Vec::new() };
 
         let player = self.player_mut();
-        effects.extend(player.sync_stepper());
+        effects.extend(player.sync_debugger());
         effects.extend(player.sync_pair());
         effects.extend(match &mut self.screen {
             Screen::Home(home) => home.sync_with_cursor(),

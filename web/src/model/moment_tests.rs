@@ -11,7 +11,7 @@ use quorumscope_view::timeline::MarkKind;
 use super::selection::{Selection, Views};
 use super::tests::{Page, open_built_in_at};
 use super::*;
-use crate::event_list::model::DebugAction;
+use crate::event_list::model::EventListAction;
 use crate::inspector::model::UnsentReason;
 use crate::scenarios;
 use crate::source::Response;
@@ -87,12 +87,12 @@ fn undo_to_another_run_resets_ui_state() {
     let mut page = open_built_in_at("wide-area", Micros(6_000_000.0));
     let speed = page.model.player().playback.speed;
     page.dispatch(Action::Select(Some(Selection::Node(NodeId(5)))));
-    page.dispatch(Action::Debug(DebugAction::Filter("n5".into())));
+    page.dispatch(Action::EventList(EventListAction::Filter("n5".into())));
     page.dispatch(Action::Note("Who is far away?".into()));
     page.dispatch(Action::Undo);
-    let Player { selection, debugger, note, .. } = page.model.player();
+    let Player { selection, events, note, .. } = page.model.player();
     assert!(selection.is_none());
-    assert!(debugger.filter.is_empty());
+    assert!(events.filter.is_empty());
     assert!(note.is_empty());
     assert_ne!(page.model.player().playback.speed, speed, "each network has a speed that suits it");
 }

@@ -14,8 +14,8 @@ use super::edits::UndoHistory;
 use super::selection::{Selection, Sheet, Tool, Views};
 use super::{Action, Computing, Effect, Notice, Preferences, Run};
 use crate::compare::model::{Comparisons, Pair, Runs, Side};
-use crate::debugger::model::{StepAccess, Stepper};
-use crate::event_list::model::Debugger;
+use crate::debugger::model::{Debugger, StepAccess};
+use crate::event_list::model::EventsPanel;
 use crate::menu::model::MenuPage;
 use crate::notice;
 use crate::rules::model::SearchAction;
@@ -46,10 +46,10 @@ pub struct Player {
     pub(crate) menu_page: MenuPage,
     /// The content of the side panel. `None` while it is closed.
     pub sheet: Option<Sheet>,
-    /// The node table and the event list.
-    pub debugger: Debugger,
+    /// The event list.
+    pub events: EventsPanel,
     /// The protocol debugger.
-    pub stepper: Stepper,
+    pub debugger: Debugger,
     pub(crate) step_access: StepAccess,
     /// The note attached to a share link.
     pub note: String,
@@ -158,7 +158,7 @@ impl Player {
             Action::Sheet(sheet) => self.sheet = sheet,
             Action::Execute(command) => return self.execute(command),
             Action::Search(SearchAction::Switch(rule, is_on)) => return self.switch_rule(rule, is_on),
-            Action::Debug(action) => return self.on_debug_action(action),
+            Action::EventList(action) => return self.on_event_list_action(action),
             Action::Step(action) => self.on_step_action(action),
             Action::Narration(action) => return self.on_narration_action(action),
             Action::Undo => return self.undo_or_redo(true),
@@ -255,7 +255,7 @@ impl Player {
         self.playback.playing = false;
         self.playback.segment_start = None;
         self.notice = None;
-        self.debugger.list = None;
+        self.events.list = None;
         for side in Side::BOTH {
             if let Some(run) = self.runs.side_mut(side) {
                 run.suspend();

@@ -88,7 +88,7 @@ impl Laboratory {
         let run = self.paper_run()?;
         let stage = run.stages.get(self.current_stage()?)?;
         let is_at_opening = stage.at_ms == run.scenario.key_moment_ms;
-        let has_extras = !self.player.note.is_empty() || !self.player.stepper_link().is_empty();
+        let has_extras = !self.player.note.is_empty() || !self.player.debugger_link().is_empty();
         if !is_at_opening || self.player.views != Views::from_name(run.view) || has_extras {
             return None;
         }
@@ -183,8 +183,8 @@ mod tests {
             let mut previous_time = Micros::ZERO;
             for (index, stage) in run.stages.iter().enumerate() {
                 page.dispatch(Action::Guide(GuideAction::Explain(index)));
-                let stepper = &page.model.player().stepper;
-                let selected_rule = match (&stepper.step, stepper.row) {
+                let debugger = &page.model.player().debugger;
+                let selected_rule = match (&debugger.step, debugger.row) {
                     (Some(step), Some(row)) => Some((step.rules[row].rule.name.as_str(), step.node)),
                     _ => None,
                 };

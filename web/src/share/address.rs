@@ -89,7 +89,7 @@ impl UrlState {
             views: player.views,
             lecture: model.preferences.lecture,
             note: player.note.clone(),
-            debugger: player.stepper_link(),
+            debugger: player.debugger_link(),
             pair: player.pair().map(|pair| (pair.other.scenario.clone(), pair.inspected)),
         }
     }

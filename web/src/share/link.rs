@@ -100,7 +100,7 @@ pub struct LinkContent {
     pub note: String,
     /// The other run of a pair, and the side of `scenario`.
     pub pair: Option<(Document, Side)>,
-    /// The state of the debugger, as written by `Player::stepper_link`.
+    /// The state of the debugger, as written by `Player::debugger_link`.
     pub debugger: String,
     /// The rule at whose first hit the debugger opens.
     pub breakpoint: Option<String>,
@@ -324,7 +324,7 @@ fn moment_fragment(player: &Player, lecture: bool) -> Option<String> {
     if lecture {
         layout.push_str(LECTURE_LAYOUT);
     }
-    let debugger = player.stepper_link();
+    let debugger = player.debugger_link();
     if !debugger.is_empty() {
         layout.push(';');
         layout.push_str(&debugger);

@@ -10,7 +10,7 @@ use quorumscope_core::types::NodeId;
 use crate::challenge::model::ChallengeAction;
 use crate::debugger::model::StepAction;
 use crate::editor::model::EditAction;
-use crate::event_list::model::DebugAction;
+use crate::event_list::model::EventListAction;
 use crate::lesson::model::{LessonAction, LessonState, Phase};
 use crate::log_editor::model::LogEdit;
 use crate::menu::model::MenuPage;
@@ -97,8 +97,8 @@ fn resolve_common(name: &str, value: &str, model: &Model) -> Option<Command> {
         "blank" => Action::Blank(true),
         "lecture" => Action::Lecture(!model.preferences.lecture),
         "inspector" => toggle_sheet(Sheet::Inspector, model),
-        "next" if model.player().debugger.list.is_some() => Action::Debug(DebugAction::Move(1)),
-        "previous" if model.player().debugger.list.is_some() => Action::Debug(DebugAction::Move(-1)),
+        "next" if model.player().events.list.is_some() => Action::EventList(EventListAction::Move(1)),
+        "previous" if model.player().events.list.is_some() => Action::EventList(EventListAction::Move(-1)),
         "next" if model.player().sheet == Some(Sheet::Debugger) => Action::Step(StepAction::Next),
         "previous" if model.player().sheet == Some(Sheet::Debugger) => Action::Step(StepAction::Previous),
         "next" | "previous" => toggle_sheet(Sheet::About, model),

@@ -28,9 +28,9 @@ impl App {
         let Some(panel) = model.player().sheet else { return Html::default() };
         let (class, content) = match panel {
             Sheet::About => ("lesson", self.about_panel()),
-            Sheet::Debugger => ("stepping", self.stepper_panel()),
+            Sheet::Debugger => ("stepping", self.debugger_panel()),
             Sheet::Editor => ("lesson", self.editor_panel()),
-            Sheet::Events => match &model.player().debugger.list {
+            Sheet::Events => match &model.player().events.list {
                 Some(list) => ("inspect", self.events_panel(list)),
                 None => ("inspect", Html::default()),
             },

@@ -123,7 +123,7 @@ impl Player {
         let (start_time, end) = self.known_range();
         let Some(window) = self.zoom.window else {
             let Some(fitted_duration) = self.zoom.fitted_duration else { return (start_time, end) };
-            let last_hit = self.debugger.hits().and_then(|hits| hits.last().copied());
+            let last_hit = self.events.hits().and_then(|hits| hits.last().copied());
             let fitted_end = (start_time + fitted_duration).max(last_hit.map_or(Micros::ZERO, Micros::from));
             return (start_time, fitted_end.min(end));
         };

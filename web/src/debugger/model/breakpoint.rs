@@ -62,7 +62,7 @@ impl Player {
     }
 
     fn stepped_node(&self) -> Option<NodeId> {
-        if self.stepper.is_same_node { self.stepper.step.as_ref().map(|step| step.node) } else { None }
+        if self.debugger.is_same_node { self.debugger.step.as_ref().map(|step| step.node) } else { None }
     }
 
     fn last_hit_before(&self, end: u64, rule: Option<&PaperRule>, node: Option<NodeId>) -> Option<u64> {
@@ -73,7 +73,7 @@ impl Player {
 
     /// The position of the step from which stepping continues. `None` once playback or the timeline has left it.
     fn current_step(&self) -> Option<u64> {
-        let step = self.stepper.step.as_ref()?;
+        let step = self.debugger.step.as_ref()?;
         let is_awaited =
             matches!(self.selection, Some(Selection::Message(..))) && self.run().cursor.position <= step.before;
         if is_awaited || self.step_moment().is_some() { Some(step.position) } else { None }
@@ -81,11 +81,11 @@ impl Player {
 
     pub(super) fn go_to_previous_step(&mut self) {
         let end = self.current_step().unwrap_or(self.run().cursor.position);
-        self.stepper.preferred_rule.clear();
-        self.stepper.clear_status();
+        self.debugger.preferred_rule.clear();
+        self.debugger.clear_status();
         match self.last_hit_before(end, None, self.stepped_node()) {
             Some(position) => self.go_to_step(position, Moment::Before),
-            None => self.stepper.status = text::NO_EARLIER_STEP.into(),
+            None => self.debugger.status = text::NO_EARLIER_STEP.into(),
         }
     }
 
@@ -100,8 +100,8 @@ impl Player {
         if !self.run().is_live() {
             self.stop_playback();
         }
-        self.stepper.preferred_rule = rule.unwrap_or_default().into();
-        self.stepper.clear_status();
+        self.debugger.preferred_rule = rule.unwrap_or_default().into();
+        self.debugger.clear_status();
 
         let search_span = if self.run().is_live() { LIVE_SEARCH_SPAN } else { SIMULATED_SEARCH_SPAN };
         self.run_mut().seek_target = Some(SeekTarget::Breakpoint(Breakpoint {
@@ -149,14 +149,14 @@ impl Player {
     fn report_no_hit(&mut self, rule: Option<&'static PaperRule>) {
         let end = self.step_limit().unwrap_or(to_record_time(self.run().cursor.known_until));
         self.run_mut().seek_target = None;
-        self.stepper.status = text::no_hit(rule, end);
+        self.debugger.status = text::no_hit(rule, end);
         let Some(rule) = rule else { return };
 
         let timeline = &self.run().cursor.timeline;
         let shown_step = self.current_step();
         let current_position = shown_step.unwrap_or(self.run().cursor.position);
         if let Some(position) = self.last_hit_before(current_position, Some(rule), None) {
-            self.stepper.earlier_hit = timeline.record(position).map(|record| record.id);
+            self.debugger.earlier_hit = timeline.record(position).map(|record| record.id);
             return;
         }
 
@@ -171,9 +171,9 @@ impl Player {
         }
         if let Some(position) = (0..self.visible_record_count()).find(evaluates_rule) {
             self.go_to_step(position, Moment::Before);
-            self.stepper.status = text::only_evaluated(rule, end);
+            self.debugger.status = text::only_evaluated(rule, end);
         } else {
-            self.stepper.absent_rule = Some(&rule.name);
+            self.debugger.absent_rule = Some(&rule.name);
         }
     }
 }

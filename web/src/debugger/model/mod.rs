@@ -88,7 +88,7 @@ pub(crate) enum StepAccess {
 
 /// The state of the debugger.
 #[derive(Default)]
-pub struct Stepper {
+pub struct Debugger {
     /// The step that the selection stands for.
     pub step: Option<Shared<Step>>,
     /// The open tab.
@@ -112,7 +112,7 @@ pub struct Stepper {
     replay: replay::Replay,
 }
 
-impl Stepper {
+impl Debugger {
     fn clear_status(&mut self) {
         self.status.clear();
         self.earlier_hit = None;
@@ -134,10 +134,10 @@ impl Player {
     /// The purpose of the selected rule, as it applies to this run. Empty if no rule is selected.
     #[must_use]
     pub fn selected_rule_reason(&self) -> String {
-        let step = self.stepper.step.as_deref();
+        let step = self.debugger.step.as_deref();
         let selected_rule = match step {
-            Some(_) => self.stepper.selected_row().map(|row| row.rule),
-            None => self.paper().and_then(|paper| paper.rules().nth(self.stepper.row?)),
+            Some(_) => self.debugger.selected_row().map(|row| row.rule),
+            None => self.paper().and_then(|paper| paper.rules().nth(self.debugger.row?)),
         };
         let Some(rule) = selected_rule else { return String::new() };
         rule_reason(rule, step, &self.run().cursor.view, self.run().scenario.disabled_rules())
@@ -145,13 +145,13 @@ impl Player {
 
     pub(crate) fn on_step_action(&mut self, action: StepAction) {
         match action {
-            StepAction::Tab(tab) => self.stepper.tab = tab,
+            StepAction::Tab(tab) => self.debugger.tab = tab,
             StepAction::Row(row) => self.select_row(row),
-            StepAction::SameNode(is_on) => self.stepper.is_same_node = is_on,
+            StepAction::SameNode(is_on) => self.debugger.is_same_node = is_on,
             StepAction::AllRules(rule) => {
                 self.sheet = Some(Sheet::Debugger);
                 self.selection = None;
-                self.stepper = Stepper { preferred_rule: rule.into(), ..Stepper::default() };
+                self.debugger = Debugger { preferred_rule: rule.into(), ..Debugger::default() };
             }
             StepAction::RunUntil(rule) => self.request_search(rule, Occurrence::Next),
             // The cursor still belongs to the previous run.
@@ -170,12 +170,12 @@ impl Player {
     }
 
     fn select_row(&mut self, row: usize) {
-        self.stepper.row = Some(row);
-        let rule = match &self.stepper.step {
+        self.debugger.row = Some(row);
+        let rule = match &self.debugger.step {
             Some(step) => step.rules.get(row).map(|row| row.rule),
             None => self.paper().and_then(|paper| paper.rules().nth(row)),
         };
-        self.stepper.preferred_rule = rule.map(|rule| rule.name.clone()).unwrap_or_default();
+        self.debugger.preferred_rule = rule.map(|rule| rule.name.clone()).unwrap_or_default();
     }
 
     fn is_loading(&self) -> bool {
@@ -191,29 +191,29 @@ impl Player {
 
     fn request_search(&mut self, rule: &str, occurrence: Occurrence) {
         self.sheet = Some(Sheet::Debugger);
-        self.stepper.preferred_rule = rule.into();
-        self.stepper.pending_search = Some(occurrence);
+        self.debugger.preferred_rule = rule.into();
+        self.debugger.pending_search = Some(occurrence);
     }
 
     /// Runs after every action. Continues a search or a replay, and keeps the step in line with the selection.
-    pub(crate) fn sync_stepper(&mut self) -> Vec<Effect> {
+    pub(crate) fn sync_debugger(&mut self) -> Vec<Effect> {
         if self.is_loading() {
             return Vec::new();
         }
-        let paper = if self.has_stepper() { self.paper() } else { None };
+        let paper = if self.has_debugger() { self.paper() } else { None };
         let Some(paper) = paper else {
             self.run_mut().seek_target.take_if(|seek_target| matches!(seek_target, SeekTarget::Breakpoint(_)));
             self.sheet.take_if(|sheet| *sheet == Sheet::Debugger);
-            self.stepper = Stepper { tab: self.stepper.tab, ..Stepper::default() };
+            self.debugger = Debugger { tab: self.debugger.tab, ..Debugger::default() };
             return Vec::new();
         };
 
         self.finish_replay();
         self.refresh_step();
-        if let Some(occurrence) = self.stepper.pending_search.take() {
-            match paper.rule(&self.stepper.preferred_rule) {
+        if let Some(occurrence) = self.debugger.pending_search.take() {
+            match paper.rule(&self.debugger.preferred_rule) {
                 Some(rule) => self.start_breakpoint_search(Some(&rule.name), occurrence),
-                None => self.stepper.status = text::UNKNOWN_RULE.into(),
+                None => self.debugger.status = text::UNKNOWN_RULE.into(),
             }
         }
 
@@ -226,7 +226,7 @@ impl Player {
     }
 
     /// Whether the open panel shows a selected step.
-    fn has_stepper(&self) -> bool {
+    fn has_debugger(&self) -> bool {
         matches!(self.sheet, Some(Sheet::Debugger | Sheet::Events))
     }
 
@@ -254,50 +254,51 @@ impl Player {
 
     fn refresh_step(&mut self) {
         let step_key = Some((self.selection, self.run().cursor.marks.clone()));
-        if self.stepper.step_key == step_key {
+        if self.debugger.step_key == step_key {
             return;
         }
-        let is_new_selection = self.stepper.step_key.as_ref().is_none_or(|(selection, _)| *selection != self.selection);
-        self.stepper.step_key = step_key;
+        let is_new_selection =
+            self.debugger.step_key.as_ref().is_none_or(|(selection, _)| *selection != self.selection);
+        self.debugger.step_key = step_key;
         if is_new_selection {
-            self.stepper.clear_status();
+            self.debugger.clear_status();
         }
 
         let position = self.selection.and_then(|selection| self.position_of(selection));
         let step = position.and_then(|position| Step::starting_at(&mut self.run_mut().cursor.timeline, position));
         let identity = |step: &Step| (step.id, step.rules.len());
-        let is_new_step = step.as_ref().map(identity) != self.stepper.step.as_deref().map(identity);
-        if is_new_step || self.stepper.row.is_none() {
-            let preferred_rule = &self.stepper.preferred_rule;
-            self.stepper.row = match &step {
+        let is_new_step = step.as_ref().map(identity) != self.debugger.step.as_deref().map(identity);
+        if is_new_step || self.debugger.row.is_none() {
+            let preferred_rule = &self.debugger.preferred_rule;
+            self.debugger.row = match &step {
                 Some(step) => step.decisive_row(preferred_rule),
                 None => self.paper().and_then(|paper| paper.rules().position(|rule| rule.name == *preferred_rule)),
             };
         }
-        self.stepper.step = step.map(Shared::new);
+        self.debugger.step = step.map(Shared::new);
     }
 
     /// Pauses before the step at `position`, and selects `rule` in it.
     pub(crate) fn go_to_rule(&mut self, position: u64, rule: &str) {
-        self.stepper.preferred_rule = rule.into();
+        self.debugger.preferred_rule = rule.into();
         self.go_to_step(position, Moment::Before);
     }
 
     /// Selects the step at `position`, and pauses there.
     fn go_to_step(&mut self, position: u64, moment: Moment) {
-        if !self.has_stepper() {
+        if !self.has_debugger() {
             self.sheet = Some(Sheet::Debugger);
         }
         self.stop_playback();
         self.selection = self.run().cursor.timeline.record(position).map(|record| Selection::Record(record.id));
-        self.stepper.step_key = None;
-        self.stepper.row = None;
+        self.debugger.step_key = None;
+        self.debugger.row = None;
         self.refresh_step();
         self.show_moment(moment);
     }
 
     fn show_moment(&mut self, moment: Moment) {
-        let Some(step) = self.stepper.step.clone() else { return };
+        let Some(step) = self.debugger.step.clone() else { return };
         self.stop_playback();
         if moment == Moment::After {
             return self.seek_position(step.after);
@@ -316,7 +317,7 @@ impl Player {
     /// The cursor's position at the shown step; `None` if it is elsewhere.
     #[must_use]
     pub fn step_moment(&self) -> Option<Moment> {
-        let step = self.stepper.step.as_ref()?;
+        let step = self.debugger.step.as_ref()?;
         let cursor = &self.run().cursor;
         if cursor.position == step.before {
             let arrival = cursor.timeline.record(step.before)?.at;
@@ -330,7 +331,7 @@ impl Player {
     /// The entries and votes to highlight. There are none while the picture shows other values than the rule read.
     #[must_use]
     pub fn compared(&self) -> Option<Compared> {
-        let evaluated_row = self.stepper.selected_row().filter(|row| row.outcome.is_some())?;
+        let evaluated_row = self.debugger.selected_row().filter(|row| row.outcome.is_some())?;
         let compared = &evaluated_row.compared;
         if self.step_moment().is_some() {
             return Some(compared.clone());
@@ -352,7 +353,7 @@ impl Player {
     #[must_use]
     pub fn drawn_selection(&self) -> Option<Selection> {
         if let Some(Selection::Record(_)) = self.selection
-            && let Some(step) = &self.stepper.step
+            && let Some(step) = &self.debugger.step
             && let Some(message) = step.input.message
         {
             // The network may have duplicated the message.
@@ -371,14 +372,14 @@ impl Player {
         if self.playback.playing || !self.run().cursor.view.violations.is_empty() {
             return None;
         }
-        Some(text::step_caption(self.stepper.step.as_ref()?, self.step_moment()?))
+        Some(text::step_caption(self.debugger.step.as_ref()?, self.step_moment()?))
     }
 
     /// Says why the selected message has no step.
     #[must_use]
     pub fn unhandled_message(&self) -> Option<&'static str> {
         let Selection::Message(id, copy) = self.selection? else { return None };
-        if self.stepper.step.is_some() {
+        if self.debugger.step.is_some() {
             return None;
         }
         let timeline = &self.run().cursor.timeline;
@@ -392,8 +393,8 @@ impl Player {
 
     /// The debugger's part of a share link, as `tab;rule;record;copy`. Empty if it is closed.
     #[must_use]
-    pub fn stepper_link(&self) -> String {
-        if self.sheet != Some(Sheet::Debugger) && self.stepper.step.is_none() {
+    pub fn debugger_link(&self) -> String {
+        if self.sheet != Some(Sheet::Debugger) && self.debugger.step.is_none() {
             return String::new();
         }
         let selection = match self.selection {
@@ -401,17 +402,17 @@ impl Player {
             Some(Selection::Message(id, copy)) => format!("{};{copy}", id.sequence),
             Some(_) | None => String::new(),
         };
-        format!("{};{};{selection}", <&str>::from(self.stepper.tab), self.stepper.preferred_rule)
+        format!("{};{};{selection}", <&str>::from(self.debugger.tab), self.debugger.preferred_rule)
     }
 
-    /// Restores the debugger from the result of [`Self::stepper_link`]. Invalid parts are ignored.
-    pub(crate) fn open_stepper_link(&mut self, link: &str) {
+    /// Restores the debugger from the result of [`Self::debugger_link`]. Invalid parts are ignored.
+    pub(crate) fn open_debugger_link(&mut self, link: &str) {
         let mut parts = link.split(';');
         let mut next_part = || parts.next().unwrap_or_default();
         let Ok(tab) = next_part().parse() else { return };
         self.sheet = Some(Sheet::Debugger);
-        self.stepper.tab = tab;
-        self.stepper.preferred_rule = next_part().into();
+        self.debugger.tab = tab;
+        self.debugger.preferred_rule = next_part().into();
 
         let Ok(sequence) = next_part().parse() else { return };
         let id = RecordId { origin: NodeId(0), sequence };

@@ -37,7 +37,7 @@ impl Laboratory {
     /// The switch of the selected rule and whether it is on, if the user may toggle it.
     #[must_use]
     pub fn step_switch(&self) -> Option<(Rule, bool)> {
-        let switch = self.player.stepper.selected_row()?.rule.switch?;
+        let switch = self.player.debugger.selected_row()?.rule.switch?;
         let run = self.player.run();
         if !run.has_rule_switches() || !run.scenario.parsed()?.protocol.has_rule(switch) {
             return None;
@@ -54,15 +54,15 @@ impl Laboratory {
         let (switch, is_on) = self.step_switch()?;
         let scenario = self.player.run().scenario.with_rule(switch, !is_on)?;
 
-        let step = self.player.stepper.step.as_ref()?;
-        let rule = self.player.stepper.selected_row()?.rule;
+        let step = self.player.debugger.step.as_ref()?;
+        let rule = self.player.debugger.selected_row()?.rule;
         let current = StepAnchor { at: step.at, node: step.node, sender: step.input.sender, rule };
-        let target = match self.player.stepper.replay.origin {
+        let target = match self.player.debugger.replay.origin {
             Some(origin) if !is_on && origin.rule.name == rule.name => origin,
             Some(_) | None => current,
         };
         let origin = if is_on { Some(current) } else { None };
-        self.player.stepper.replay = Replay { target: Some(target), origin };
+        self.player.debugger.replay = Replay { target: Some(target), origin };
 
         // `rerun` returns to the cursor's time.
         self.player.run_mut().cursor.time = Micros::from(target.at);
@@ -82,7 +82,7 @@ impl Run {
 
 impl Player {
     pub(super) fn finish_replay(&mut self) {
-        let Some(anchor) = self.stepper.replay.target.take() else { return };
+        let Some(anchor) = self.debugger.replay.target.take() else { return };
         let timeline = &self.run().cursor.timeline;
         let mut same_step = None;
         let mut first_waived = None;
@@ -101,20 +101,20 @@ impl Player {
             }
         }
 
-        self.stepper.preferred_rule.clone_from(&anchor.rule.name);
+        self.debugger.preferred_rule.clone_from(&anchor.rule.name);
         if let Some(position) = same_step {
-            let is_off = self.stepper.replay.origin.is_some();
+            let is_off = self.debugger.replay.origin.is_some();
             self.go_to_step(position, if is_off { Moment::After } else { Moment::Before });
             if first_waived.is_some_and(|first| first < position) {
-                self.stepper.status = text::IGNORED_EARLIER.into();
+                self.debugger.status = text::IGNORED_EARLIER.into();
             }
         } else if let Some(position) = first_waived {
             self.go_to_step(position, Moment::After);
-            self.stepper.status = text::DIVERGES_EARLIER.into();
+            self.debugger.status = text::DIVERGES_EARLIER.into();
         } else {
             self.selection = None;
             self.refresh_step();
-            self.stepper.status = text::STEP_IS_GONE.into();
+            self.debugger.status = text::STEP_IS_GONE.into();
         }
     }
 }
