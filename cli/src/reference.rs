@@ -4,6 +4,7 @@
 
 use std::process::ExitCode;
 
+use quorumscope_core::rules::{Rule, RuleKind};
 use quorumscope_figure::glossary::WORDS;
 use quorumscope_figure::lessons::{self, Lesson};
 use quorumscope_figure::rich_text::plain;
@@ -20,7 +21,7 @@ pub fn run(mut program: clap::Command) -> Result<ExitCode, Failure> {
     report::print_json(&json!({
         "repository": env!("CARGO_PKG_REPOSITORY"),
         "commands": describe_commands(&mut program),
-        "rules": ProtocolName::switchable_rules().map(|rule| rule.name()).collect::<Vec<_>>(),
+        "rules": ProtocolName::switchable_rules().map(describe_rule).collect::<Vec<_>>(),
         "glossary": WORDS,
         "scenarios": scenarios::all().map(describe_scenario).collect::<Result<Vec<_>, _>>()?,
         "lessons": lessons::all().map(|built_in| describe_lesson(&built_in)).collect::<Vec<_>>(),
@@ -37,6 +38,15 @@ fn describe_commands(command: &mut clap::Command) -> Vec<Value> {
         }
     }
     entries
+}
+
+fn describe_rule(rule: Rule) -> Value {
+    let kind = match rule.kind() {
+        RuleKind::Safety => "safety",
+        RuleKind::Liveness => "liveness",
+    };
+    let description = rule.description();
+    json!({ "name": rule.name(), "kind": kind, "sentence": description.sentence, "citation": description.citation })
 }
 
 fn describe_scenario(built_in: &BuiltInScenario) -> Result<Value, Failure> {

@@ -6,7 +6,7 @@ import { binary, list, read } from "./sources.js";
 export const reference = JSON.parse(execFileSync(binary, ["reference"], { maxBuffer: 1 << 26 }));
 
 const PROTOCOLS = { raft: "Raft", paxos: "Multi-Paxos", pbft: "PBFT", hotstuff: "HotStuff", hybrid: "Hybrid" };
-const RULE_GROUPS = { ...PROTOCOLS, session: "Client sessions", epoch: "Epochs" };
+const RULE_GROUPS = { ...PROTOCOLS, session: "Client sessions", epoch: "Epochs", clock: "Clocks" };
 
 const page = (url, source, ...parts) => ({ url, source, markdown: parts.flat(Infinity).join("\n\n") });
 const fence = (language, code) => `\`\`\`${language}\n${code.trim()}\n\`\`\``;
@@ -80,16 +80,13 @@ export const scenarios = () =>
 
 const witnessFiles = list("scenarios/witness", ".toml");
 
-/** Returns every rule with its doc comment and its witness file, if it has one. */
+/** Returns every rule with its description in Markdown and its witness file, if it has one. */
 function definedRules() {
-  const code = list("core/base/src/rules", ".rs").map(read).join("\n");
-  const definitions = [...code.matchAll(/((?:^ *\/\/\/.*\n)+) *\d+ \w+ = "(.+)", (\w+);/gm)];
-  return reference.rules.map((name) => {
-    const [, comment, , kind] = definitions.find((definition) => definition[2] === name) ?? [];
-    if (!comment) throw new Error(`the rule ${name} needs a comment in core/base/src/rules`);
+  return reference.rules.map(({ name, kind, sentence, citation }) => {
     const stem = name.replace(/^(raft|session)\./, "").replace(".", "-");
     const witness = witnessFiles.find((path) => basename(path, ".toml") === stem);
-    return { name, witness, kind: kind.toLowerCase(), says: uncomment(comment).replaceAll("\n", " ") };
+    const says = citation ? `${sentence.replace(/\.$/, "")} (${citation}).` : sentence;
+    return { name, witness, kind, says: plain(says) };
   });
 }
 
@@ -106,7 +103,7 @@ export function rules() {
     table(["rule", "what it says", "protects"], all.filter((rule) => groupOf(rule) === group).map(row)),
   ]);
   const intro = "A scenario can switch each rule off. Follow a link to watch a run that fails without the rule.";
-  return page("rules/index.html", "scenarios/witness", "# List of rules", intro, groups);
+  return page("rules/index.html", "core/base/src/rules", "# List of rules", intro, groups);
 }
 
 export function witnesses() {

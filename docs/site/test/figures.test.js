@@ -58,7 +58,7 @@ for (const path of list("docs", ".md")) {
 
 test("the links into the laboratory name lessons and rules that exist", () => {
   const { lessons, rules } = JSON.parse(quorumscope("reference"));
-  const known = [...lessons.map(({ id }) => `learn=${id}`), ...rules.map((rule) => `without=${rule}`)];
+  const known = [...lessons.map(({ id }) => `learn=${id}`), ...rules.map(({ name }) => `without=${name}`)];
   const named = list("docs", ".md").flatMap(
     (path) => read(path).match(/(?<=index\.html#)(learn|without)=[\w.-]+/g) ?? [],
   );

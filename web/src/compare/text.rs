@@ -8,7 +8,6 @@ use quorumscope_lab::text::pluralize;
 use quorumscope_view::ProtocolExt as _;
 
 use super::model::Side;
-use crate::rules;
 use crate::text::{format_micros, join_names};
 
 /// Button that opens the comparison menu.
@@ -372,6 +371,6 @@ pub fn rule_kind_heading(kind: RuleKind) -> &'static str {
 /// Describes what a rule requires while it is enabled.
 #[must_use]
 pub fn rule_text(rule: Rule) -> String {
-    let (sentence, _) = rules::text::description(rule);
+    let sentence = rule.description().sentence;
     format!("The rule says: {sentence}")
 }

@@ -11,11 +11,11 @@ use yew::prelude::*;
 use super::model::{CompareWith, Difference, PairAction, ScenarioChange, ScenarioDiff, Side};
 use super::text;
 use crate::model::Action;
+use crate::notice;
 use crate::parts::click_handler;
 use crate::parts::icons::{Icon, glyph};
 use crate::shared::Shared;
 use crate::text::format_micros;
-use crate::{notice, rules};
 
 fn pair_click_handler(on_action: &Callback<Action>, action: PairAction) -> Callback<MouseEvent> {
     click_handler(on_action, Action::Pair(action))
@@ -51,7 +51,7 @@ pub fn menu(props: &MenuProps) -> Html {
     let rule_buttons = |is_listed: &dyn Fn(&Rule) -> bool| -> Html {
         let listed_rules = Rule::ALL.into_iter().filter(|rule| props.protocol.has_rule(*rule)).filter(is_listed);
         let button = |rule: Rule| {
-            let (sentence, _) = rules::text::description(rule);
+            let sentence = rule.description().sentence;
             compare_button(CompareWith::Rule(rule), rule.name().into(), sentence, false)
         };
         listed_rules.map(button).collect()

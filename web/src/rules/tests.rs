@@ -161,7 +161,7 @@ fn main_rules_show_small_counterexamples() {
 /// The rules of the Raft and PBFT papers.
 fn rules_of_papers() -> Vec<Rule> {
     let is_in_paper = |rule: &Rule| {
-        let (_, citation) = text::description(*rule);
+        let citation = rule.description().citation;
         citation.starts_with("Raft ") || citation.starts_with("PBFT ")
     };
     ProtocolName::switchable_rules().filter(is_in_paper).collect()

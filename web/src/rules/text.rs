@@ -6,7 +6,6 @@ use quorumscope_lab::scenario::ProtocolName;
 use quorumscope_lab::text::pluralize;
 use quorumscope_view::ProtocolExt as _;
 
-use super::catalogue::TOPICS;
 use super::model::{Phase, PinOrigin, PinnedViolation, Search};
 use super::search::Counterexample;
 use crate::text::join_names;
@@ -63,16 +62,6 @@ pub const LIVENESS: &str = "liveness";
 
 /// The simulator's name for its check of messages that promise something durable.
 const DURABLE_PROMISE_CHECK: &str = "a promise waits for its write";
-
-/// Returns a rule's description and its citation.
-#[must_use]
-pub fn description(rule: Rule) -> (&'static str, &'static str) {
-    let mut texts = TOPICS.iter().flat_map(|(_, rules)| *rules);
-    match texts.find(|(listed_rule, ..)| *listed_rule == rule) {
-        Some(&(_, sentence, citation)) => (sentence, citation),
-        None => (rule.name(), ""),
-    }
-}
 
 /// How many rules are off.
 #[must_use]

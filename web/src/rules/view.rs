@@ -3,7 +3,7 @@
 //! The status bar shows the disabled rules, the progress of the counterexample search, and the pinned counterexample.
 
 use quorumscope_core::internal::small_sort;
-use quorumscope_core::rules::{Rule, RuleKind};
+use quorumscope_core::rules::{Description, Rule, RuleKind, Topic};
 use yew::prelude::*;
 
 use super::captions::CaptionKind;
@@ -46,7 +46,7 @@ impl Switches {
     /// Renders a rule's switch and description, followed by its citation if `with_citation`.
     fn render_switch(&self, rule: Rule, with_citation: bool) -> Html {
         let is_on = !self.scenario.disabled_rules().contains(&rule);
-        let (sentence, citation) = text::description(rule);
+        let Description { sentence, citation, .. } = *rule.description();
         let onclick = click_handler(&self.on_action, Action::Search(SearchAction::Switch(rule, !is_on)));
         let is_unused = matches!(rule, Rule::CheckQuorum | Rule::VoteLease)
             && self.scenario.parsed().and_then(|scenario| Extension::CheckQuorum.nodes_using(scenario)) == Some(0);
@@ -82,14 +82,15 @@ pub fn list_dialog(switches: &Switches) -> Html {
     let Some(scenario) = switches.scenario.parsed() else { return Html::default() };
 
     let main_rules: Vec<Rule> = catalogue::main_rules(scenario.protocol).collect();
-    let other_rules = |rules: &[catalogue::RuleText]| -> Vec<Rule> {
-        rules
+    let other_rules = |topic: &Topic| -> Vec<Rule> {
+        topic
+            .rules
             .iter()
-            .map(|(rule, ..)| *rule)
+            .map(|description| description.rule)
             .filter(|rule| switches.protocol_has_rule(*rule) && !main_rules.contains(rule))
             .collect()
     };
-    let topics: Vec<_> = catalogue::TOPICS.iter().map(|(topic, rules)| (*topic, other_rules(rules))).collect();
+    let topics: Vec<_> = Topic::all().map(|topic| (topic.title, other_rules(topic))).collect();
     let folded_rules = || topics.iter().flat_map(|(_, rules)| rules);
     let folded_off_count = folded_rules().filter(|rule| scenario.rules_off.contains(rule)).count();
     let summary = text::folded_rules_label(folded_rules().count(), folded_off_count);

@@ -5,17 +5,17 @@
 //! Case, punctuation and the spelling of compounds do not matter, so `nextIndex`,
 //! `next index` and `nextindex` are the same query.
 
-use quorumscope_core::rules::Rule;
+use quorumscope_core::rules::{Description, Rule};
 use quorumscope_figure::{challenges, rich_text};
 use quorumscope_lab::scenario::ProtocolName;
 use quorumscope_view::ProtocolExt as _;
 
 use super::text;
 use crate::lessons::{self, Lesson};
+use crate::paper_figures;
 use crate::scenarios::papers::{self, PAPER_RUNS};
 use crate::scenarios::{self, BuiltInScenario};
 use crate::share::link;
-use crate::{paper_figures, rules};
 
 /// Words that a query may contain without a match.
 const STOP_WORDS: &str = "a an and are be by can do does for happens how i if in is it its of on or paper section that the to what when why with";
@@ -214,7 +214,7 @@ pub fn search(input: &str) -> Vec<Hit> {
     }
 
     for rule in ProtocolName::switchable_rules() {
-        let (sentence, source) = rules::text::description(rule);
+        let Description { sentence, citation, .. } = *rule.description();
         let title = format!("{}: {sentence}", ProtocolName::best_for_rule(rule).presentation().title);
         let situation = match SITUATION_KEYWORDS.iter().find(|(listed_rule, _)| *listed_rule == rule) {
             Some((_, keywords)) => *keywords,
@@ -224,7 +224,7 @@ pub fn search(input: &str) -> Vec<Hit> {
         add_if_matching(
             text::SWITCHES,
             &title,
-            &[rule.name(), source, situation, "rule"],
+            &[rule.name(), citation, situation, "rule"],
             rank,
             Target::Link(format!("#without={}", rule.name())),
         );

@@ -43,23 +43,66 @@ struct Definition {
     identifier: &'static str,
 }
 
-/// Defines rules, each with a number, a constant, a name for scenario files and a kind. A new rule takes the next
-/// number that no protocol uses.
-macro_rules! rules {
-    ($($(#[$doc:meta])* $number:literal $rule:ident = $name:literal, $kind:ident;)*) => {
-        #[allow(non_upper_case_globals, reason = "the constants are the variants of an open enum")]
-        impl $crate::rules::Rule {
-            $($(#[$doc])* pub const $rule: Self = Self($number);)*
-        }
+/// A group of related rules of one protocol.
+#[derive(Debug)]
+pub struct Topic {
+    /// The heading, such as `Elections`.
+    pub title: &'static str,
+    /// The rules, with the best known first.
+    pub rules: &'static [Description],
+}
 
-        pub(super) const RULES: &[$crate::rules::Definition] = &[$(
+/// A rule in plain words, as the page and the documentation site print it.
+///
+/// The descriptions are a table of their own, so that a wasm module that prints none does not contain them.
+#[derive(Debug)]
+pub struct Description {
+    /// The rule.
+    pub rule: Rule,
+    /// What the rule requires.
+    pub sentence: &'static str,
+    /// The source, such as `Raft §5.2`. Empty if no source states the rule.
+    pub citation: &'static str,
+}
+
+/// Defines rules by topic. Each has a number, a constant, a name for scenario files, a kind and perhaps a citation. A
+/// new rule takes the next number that no protocol uses.
+///
+/// A rule's doc comment is also its [`Description`], so write it for users, and without Markdown.
+macro_rules! rules {
+    ($($topic:literal {$(
+        $(#[doc = $line:literal])+
+        $number:literal $rule:ident = $name:literal, $kind:ident $(, $citation:literal)?;
+    )+})+) => {
+        #[allow(non_upper_case_globals, reason = "the constants are the variants of an open enum")]
+        impl $crate::rules::Rule {$($(
+            $(#[doc = $line])+
+            $(#[doc = concat!(" Source: ", $citation, ".")])?
+            pub const $rule: Self = Self($number);
+        )+)+}
+
+        pub(super) const RULES: &[$crate::rules::Definition] = &[$($(
             $crate::rules::Definition {
                 rule: $crate::rules::Rule::$rule,
                 name: $name,
                 kind: $crate::rules::RuleKind::$kind,
                 identifier: stringify!($rule),
-            }
-        ),*];
+            },
+        )+)+];
+
+        pub(super) const TOPICS: &[$crate::rules::Topic] = &[$(
+            $crate::rules::Topic {
+                title: $topic,
+                rules: &[$(
+                    $crate::rules::Description {
+                        rule: $crate::rules::Rule::$rule,
+                        // Each line of a doc comment begins with a space, which also joins it to the previous line.
+                        sentence: concat!($($line),+).trim_ascii_start(),
+                        citation: concat!($($citation)?),
+                    },
+                )+],
+            },
+        )+];
     };
 }
 

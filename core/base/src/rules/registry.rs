@@ -6,7 +6,8 @@
 use core::fmt;
 
 use super::{
-    Definition, Rule, RuleKind, Rules as _, Switches, clocks, epoch, hotstuff, hybrid, paxos, pbft, raft, session,
+    Definition, Description, Rule, RuleKind, Rules as _, Switches, Topic, clocks, epoch, hotstuff, hybrid, paxos, pbft,
+    raft, session,
 };
 
 const RULE_GROUPS: &[&[Definition]] = &[
@@ -18,6 +19,17 @@ const RULE_GROUPS: &[&[Definition]] = &[
     session::RULES,
     epoch::RULES,
     clocks::RULES,
+];
+
+static TOPIC_GROUPS: &[&[Topic]] = &[
+    raft::TOPICS,
+    paxos::TOPICS,
+    pbft::TOPICS,
+    hotstuff::TOPICS,
+    hybrid::TOPICS,
+    epoch::TOPICS,
+    session::TOPICS,
+    clocks::TOPICS,
 ];
 
 const RULE_COUNT: usize = {
@@ -84,6 +96,20 @@ impl Rule {
     #[must_use]
     pub fn kind(self) -> RuleKind {
         RULE_TABLE[usize::from(self.0)].kind
+    }
+
+    /// The rule in plain words, with its source.
+    #[must_use]
+    pub fn description(self) -> &'static Description {
+        let mut descriptions = Topic::all().flat_map(|topic| topic.rules);
+        descriptions.find(|description| description.rule == self).expect("`rules!` describes every rule")
+    }
+}
+
+impl Topic {
+    /// The topics of all protocols, followed by those that several protocols share.
+    pub fn all() -> impl Iterator<Item = &'static Self> {
+        TOPIC_GROUPS.iter().copied().flatten()
     }
 }
 
