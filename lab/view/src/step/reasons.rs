@@ -1,13 +1,13 @@
 //! Explains a rule of a paper for the run at hand: what the rule is for, and what a node did without it.
 
-use quorumscope_core::protocol::RuleOutcome;
+use quorumscope_core::protocol::{Evaluation, RuleOutcome};
 use quorumscope_core::quorum::{byzantine_quorum, max_faulty};
 use quorumscope_core::record::Record;
 use quorumscope_core::rules::Rule;
 
 use super::{Step, StepInput};
 use crate::causes::premises::qualify;
-use crate::paper::PaperRule;
+use crate::paper::{PaperRule, PaperRuleKind};
 use crate::text::{TemplateValue as _, text};
 use crate::timeline::Timeline;
 use crate::{ProtocolExt as _, View};
@@ -38,11 +38,21 @@ pub fn rule_reason(rule: &PaperRule, step: Option<&Step>, view: &View, rules_off
 #[must_use]
 pub fn describe_waived_rule(timeline: &Timeline, first_record: &Record, switch: Rule) -> Option<String> {
     let node = first_record.node?;
-    for evaluation in first_record.evaluations.iter().filter(|evaluation| evaluation.outcome == RuleOutcome::Waived) {
-        if let Some(rule) = timeline.protocol().paper()?.rule(&evaluation.rule)
+    let paper = timeline.protocol().paper()?;
+    let rejects_input = |evaluation: &Evaluation| {
+        evaluation.outcome == RuleOutcome::Failed
+            && paper.rule(&evaluation.rule).is_some_and(|rule| rule.kind == PaperRuleKind::Check)
+    };
+    for (position, evaluation) in first_record.evaluations.iter().enumerate() {
+        if evaluation.outcome == RuleOutcome::Waived
+            && let Some(rule) = paper.rule(&evaluation.rule)
             && rule.switch == Some(switch)
             && !rule.waived_template.is_empty()
         {
+            // Ignoring a check changes nothing if a later check rejects the input.
+            if rule.kind == PaperRuleKind::Check && first_record.evaluations[position..].iter().any(rejects_input) {
+                continue;
+            }
             let sender = StepInput::from_first_record(timeline, first_record).sender;
             let ends = [("node", node.format(timeline.names())), ("sender", sender.format(timeline.names()))];
             return Some(rule.fill(&rule.waived_template, evaluation, timeline.end_view(), &ends));

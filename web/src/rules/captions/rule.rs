@@ -1,15 +1,18 @@
 //! Finds the moment at which a disabled rule would have acted.
 //!
-//! A detector looks for the step that the rule forbids, or else the handlers' own reports name it. For a safety rule,
-//! the last such step before the violation counts, because earlier ones may have done no harm. For a liveness rule it
-//! is the first, because the later ones repeat it. Every other rule gets the first difference between the run with the
-//! rule and the run without it.
+//! Raft's and PBFT's handlers report the step that a rule forbids with `explain!`, and `waived` in `paper.toml` has its
+//! caption. A detector takes their place if no handler reports the rule, if the caption needs a value that the report
+//! lacks, or if only another record shows that the step did harm.
+//!
+//! For a safety rule, the last such step before the violation counts, because earlier ones may have done no harm. For a
+//! liveness rule it is the first, because the later ones repeat it. Every other rule gets the first difference between
+//! the run with the rule and the run without it.
 
 use quorumscope_core::entry::EntryKind;
 use quorumscope_core::event::{CommitReason, Event};
 use quorumscope_core::protocol::RuleOutcome;
 use quorumscope_core::protocols::{hotstuff, paxos, pbft, raft};
-use quorumscope_core::quorum::{byzantine_quorum, majority};
+use quorumscope_core::quorum::majority;
 use quorumscope_core::record::{AnyHard, AnyMessage, Body, Record};
 use quorumscope_core::replica::KernelEvent;
 use quorumscope_core::rules::{Rule, RuleKind};
@@ -63,8 +66,6 @@ fn detector_for(rule: Rule) -> Option<Detector> {
     Some(match rule {
         Rule::MajorityQuorum => detect_minority_leader,
         Rule::OneVotePerTerm | Rule::VoteKeptWithinTerm => detect_second_vote,
-        Rule::UpToDateCheck => detect_vote_for_stale_log,
-        Rule::ConsistencyCheck => detect_append_after_mismatch,
         Rule::CommitOwnTermOnly => detect_commit_of_older_term,
         Rule::KeepMatchingSuffix => detect_truncation_without_conflict,
         Rule::ExactlyOnce => detect_second_execution,
@@ -86,7 +87,6 @@ fn detector_for(rule: Rule) -> Option<Detector> {
         | Rule::HybridPersistBeforeVote
         | Rule::HybridPersistBeforeStop => detect_announced_write_lost,
         Rule::PaxosHighestBallotWins => detect_lower_ballot_adopted,
-        Rule::PbftQuorum => detect_small_quorum,
         Rule::PbftCommitAfterPrepared => detect_unprepared_commit,
         Rule::PbftViewChangeKeepsPrepared => detect_forgetful_view_change,
         Rule::HotStuffSafeNode => detect_vote_against_lock,
@@ -139,48 +139,6 @@ fn detect_second_vote(history: &mut History, position: usize, node: NodeId) -> O
     let (_, first_candidate) =
         earlier_votes.find(|(earlier_term, first_candidate)| *earlier_term == term && *first_candidate != candidate)?;
     Some(text::second_vote(node, term, first_candidate, candidate, &names))
-}
-
-fn detect_vote_for_stale_log(history: &mut History, position: usize, node: NodeId) -> Option<String> {
-    let names = history.timeline.names().clone();
-    let Event::Raft(raft::Event::VoteDecided {
-        pre_vote: false,
-        rejection: None,
-        candidate,
-        candidate_last,
-        own_last,
-        ..
-    }) = *protocol_event(&history.records[position])?
-    else {
-        return None;
-    };
-    let (candidate_index, candidate_term) = candidate_last;
-    let (own_index, own_term) = own_last;
-    let is_behind = (candidate_term, candidate_index) < (own_term, own_index);
-    if is_behind { Some(text::vote_for_stale_log(node, own_last, candidate, candidate_last, &names)) } else { None }
-}
-
-fn detect_append_after_mismatch(history: &mut History, position: usize, node: NodeId) -> Option<String> {
-    let names = history.timeline.names().clone();
-    let Event::Raft(raft::Event::AppendAccepted { leader, .. }) = *protocol_event(&history.records[position])? else {
-        return None;
-    };
-    let arrival = history.records[..position].iter().rposition(|record| record.body.begins_an_event())?;
-    let Body::Delivered { message } = history.records[arrival].body else { return None };
-    let Body::Sent { message: AnyMessage::Raft(raft::Message::AppendEntries(append)), .. } =
-        &history.record_by_id(message)?.body
-    else {
-        return None;
-    };
-
-    let index = append.prev_log_index;
-    let expected = append.prev_log_term;
-    let actual = history.view_before(arrival).nodes.get(&node)?.term_at(index)?;
-    if actual != expected {
-        Some(text::append_after_mismatch(node, leader, index, actual, expected, &names))
-    } else {
-        None
-    }
 }
 
 fn detect_commit_of_older_term(history: &mut History, position: usize, node: NodeId) -> Option<String> {
@@ -292,22 +250,6 @@ fn detect_lower_ballot_adopted(history: &mut History, position: usize, node: Nod
     let higher_vote =
         votes.iter().max_by_key(|vote| vote.ballot).filter(|higher_vote| higher_vote.value != lower_vote.value)?;
     Some(text::lower_ballot_adopted(node, lower_vote, higher_vote, &names))
-}
-
-fn detect_small_quorum(history: &mut History, position: usize, node: NodeId) -> Option<String> {
-    let names = history.timeline.names().clone();
-    let Event::Pbft(pbft::Event::Prepared { sequence, by, .. }) = protocol_event(&history.records[position])? else {
-        return None;
-    };
-    let sequence = *sequence;
-    let votes = by.len() as u32;
-    let voters = history.view_before(position).voters.len() as u32;
-    let quorum_size = byzantine_quorum(voters);
-    if votes < quorum_size {
-        Some(text::small_quorum(node, sequence, votes, voters, quorum_size, &names))
-    } else {
-        None
-    }
 }
 
 /// The view and the sequence number that a PBFT replica prepares in `event`.

@@ -179,48 +179,6 @@ pub fn second_vote(node: NodeId, term: Term, first: NodeId, second: NodeId, name
     )
 }
 
-/// Raft: a node votes for a candidate whose log is behind its own. Each log is given by its last index and term.
-#[must_use]
-pub fn vote_for_stale_log(
-    node: NodeId,
-    voter_last: (LogIndex, Term),
-    candidate: NodeId,
-    candidate_last: (LogIndex, Term),
-    names: &Names,
-) -> String {
-    let (voter_index, voter_term) = voter_last;
-    let (candidate_index, candidate_term) = candidate_last;
-    let (unit, voter_end, candidate_end) = if voter_term == candidate_term {
-        ("at index", voter_index.0, candidate_index.0)
-    } else {
-        ("in term", voter_term.0, candidate_term.0)
-    };
-    format!(
-        "{node} votes for {candidate}, although {candidate}'s log ends {unit} {candidate_end} and its own {unit} {voter_end}.",
-        node = names.node(node),
-        candidate = names.node(candidate)
-    )
-}
-
-/// Raft: a follower accepts an AppendEntries whose previous entry has the term `expected`, but its own has `found`.
-#[must_use]
-pub fn append_after_mismatch(
-    node: NodeId,
-    leader: NodeId,
-    index: LogIndex,
-    found: Term,
-    expected: Term,
-    names: &Names,
-) -> String {
-    format!(
-        "{node} accepts {leader}'s AppendEntries, although its own entry {index} is from term {}, not term {}.",
-        found.0,
-        expected.0,
-        node = names.node(node),
-        leader = names.node(leader)
-    )
-}
-
 /// Raft: a leader commits an entry of an earlier term by counting its copies.
 #[must_use]
 pub fn commit_of_older_term(node: NodeId, term: Term, entry: &Entry, names: &Names) -> String {
@@ -317,16 +275,6 @@ pub fn lower_ballot_adopted(node: NodeId, lower: &Vote, higher: &Vote, names: &N
         ballot_label(lower.ballot, names),
         entry_value(&higher.value, names),
         ballot_label(higher.ballot, names),
-        node = names.node(node)
-    )
-}
-
-/// PBFT: a replica prepares a batch with too few votes.
-#[must_use]
-pub fn small_quorum(node: NodeId, sequence: Sequence, votes: u32, voters: u32, needed: u32, names: &Names) -> String {
-    format!(
-        "{node} prepares sequence number {} with only {votes} of {voters} votes. A quorum is {needed}.",
-        sequence.0,
         node = names.node(node)
     )
 }
