@@ -13,8 +13,8 @@ use quorumscope_figure::lessons::Error;
 use serde_json::json;
 
 use crate::failure::Failure;
+use crate::input::read_text;
 use crate::report::{self, Format, Output};
-use crate::run::read_text;
 
 const VERIFY_HELP: &str = "Examples:
   quorumscope challenge verify 'http://127.0.0.1:8080/#challenge=two-leaders/partition.n1/timeout.n2'

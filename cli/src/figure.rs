@@ -12,7 +12,7 @@ use quorumscope_figure::{
 
 use crate::failure::Failure;
 use crate::report::Format;
-use crate::{report, run, scenario};
+use crate::{input, report, scenario};
 
 const EXAMPLES: &str = "Examples:
   quorumscope figure split-brain --logs --out split-brain.svg
@@ -87,7 +87,7 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
 
     let path = Path::new(name);
     let is_file = scenario::is_file(path);
-    let source = if is_file { run::read_text(path)? } else { name.clone() };
+    let source = if is_file { input::read_text(path)? } else { name.clone() };
 
     let rendered = if writes_scenario { selected_scenario(&source, arguments) } else { render_svg(&source, arguments) };
     let text = rendered.map_err(|error| match error {

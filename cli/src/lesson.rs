@@ -10,8 +10,8 @@ use quorumscope_figure::rich_text::plain;
 use serde_json::json;
 
 use crate::failure::Failure;
+use crate::input::read_text;
 use crate::report::{self, Format, Output};
-use crate::run::read_text;
 
 /// Check a lesson file, and print the link that opens it
 #[derive(Debug, clap::Args)]

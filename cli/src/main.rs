@@ -3,13 +3,11 @@
 //! Exit codes: 0, success; 1, an expectation or a property failed; 2, invalid input; 3, environment error; 4,
 //! *undecided* (nothing failed, but a check did not run or did not finish).
 
-mod analysis;
 mod challenge;
 mod completions;
 mod embed;
 mod explore;
-mod failure;
-mod federation;
+mod extras;
 mod figure;
 mod help;
 mod judge_logs;
@@ -19,15 +17,11 @@ mod native;
 #[cfg(feature = "nats")]
 mod nats;
 mod operator;
-mod parallel;
 mod reference;
 mod relay;
-mod report;
 mod run;
-mod runtime;
 mod scenario;
 mod show;
-mod test;
 #[cfg(test)]
 mod tests;
 mod trace;
@@ -35,20 +29,24 @@ mod trace;
 use std::process::ExitCode;
 
 use clap::{CommandFactory as _, Parser, Subcommand};
+use quorumscope_cli_common::{connection, failure, input, parallel, report, runtime, table};
 use quorumscope_serve::{number, page, process, serve, usage};
+
+use extras::{analyze, federation, test, watch};
 
 /// With glibc's allocator, an exploration spends an eighth of its time allocating.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-/// Examples and exit codes for `--help`.
-const AFTER_HELP: &str = "Examples:
+const EXAMPLES: &str = "Examples:
   quorumscope serve
   quorumscope run leader-crash
-  quorumscope explore --protocol raft --seeds 0..20
-  quorumscope analyze etcd-slow-disk
+  quorumscope explore --protocol raft --seeds 0..20";
 
-Run `quorumscope help COMMAND` for the options and examples of a command.
+const ANALYZER_EXAMPLE: &str = if cfg!(feature = "analyzer") { "\n  quorumscope analyze etcd-slow-disk" } else { "" };
+
+/// The end of `--help`.
+const HELP_FOOTER: &str = "Run `quorumscope help COMMAND` for the options and examples of a command.
 
 Exit codes:
   0  success
@@ -59,7 +57,7 @@ Exit codes:
 
 /// A laboratory for consensus protocols
 #[derive(Debug, Parser)]
-#[command(name = "quorumscope", version, after_help = AFTER_HELP)]
+#[command(name = "quorumscope", version, after_help = format!("{EXAMPLES}{ANALYZER_EXAMPLE}\n\n{HELP_FOOTER}"))]
 struct Arguments {
     #[command(subcommand)]
     command: Command,
@@ -69,6 +67,7 @@ struct Arguments {
 enum Command {
     #[command(hide = true)]
     Reference,
+    #[cfg(feature = "tester")]
     #[command(hide = true)]
     BecomeNode(test::BecomeNode),
     Serve(serve::Serve),
@@ -79,8 +78,8 @@ enum Command {
     ModelCheck(model_check::Arguments),
     Test(test::Arguments),
     #[command(alias = "open")]
-    Analyze(analysis::analyze::Arguments),
-    Watch(analysis::watch::Arguments),
+    Analyze(analyze::Arguments),
+    Watch(watch::Arguments),
     Trace(trace::Arguments),
     Figure(figure::Arguments),
     Embed(embed::Arguments),
@@ -111,9 +110,10 @@ fn main() -> ExitCode {
         Command::Explore(arguments) => explore::run(arguments),
         Command::ModelCheck(arguments) => model_check::run(arguments),
         Command::Test(arguments) => test::run(arguments),
+        #[cfg(feature = "tester")]
         Command::BecomeNode(arguments) => test::become_node(arguments),
-        Command::Analyze(arguments) => analysis::analyze::run(arguments),
-        Command::Watch(arguments) => analysis::watch::run(arguments),
+        Command::Analyze(arguments) => analyze::run(arguments),
+        Command::Watch(arguments) => watch::run(arguments),
         Command::Trace(arguments) => trace::run(arguments),
         Command::Figure(arguments) => figure::run(arguments),
         Command::Embed(arguments) => embed::run(arguments),

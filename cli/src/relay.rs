@@ -11,7 +11,7 @@ use tokio::runtime::Builder;
 use crate::failure::Failure;
 use crate::number::integer;
 use crate::process::{MAX_CONNECTIONS, raise_file_limit, shutdown_signal};
-use crate::{page, runtime, serve};
+use crate::{extras, page, runtime, serve};
 
 /// Relay messages between browser tabs, and serve the page that they run
 #[derive(Debug, clap::Args)]
@@ -36,8 +36,7 @@ pub struct Arguments {
     #[arg(long, value_name = "FILE", requires = "tls_cert")]
     tls_key: Option<PathBuf>,
     /// Form one logical relay with all relays that use this NATS server and the same token
-    #[cfg(feature = "nats")]
-    #[arg(long, value_name = "URL")]
+    #[arg(long, value_name = "URL", hide = !cfg!(feature = "nats"))]
     nats: Option<String>,
     /// Directory of the built page [default: the page embedded in the binary, or else dist]
     #[arg(long, alias = "page", value_name = "DIR")]
@@ -53,6 +52,9 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
 }
 
 async fn serve(arguments: &Arguments) -> Result<(), Failure> {
+    if arguments.nats.is_some() && !cfg!(feature = "nats") {
+        return Err(extras::missing("--nats", "nats"));
+    }
     let token = serve::read_token(&arguments.relay_token_file).map_err(Failure::input)?;
     let mut tls = None;
     if let (Some(chain), Some(key)) = (arguments.tls_cert.as_deref(), arguments.tls_key.as_deref()) {

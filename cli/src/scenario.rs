@@ -8,8 +8,8 @@ use quorumscope_lab::scenario::Scenario;
 use serde_json::json;
 
 use crate::failure::Failure;
+use crate::input::read_text;
 use crate::report::{Format, Output};
-use crate::run::read_text;
 
 /// Whether an argument is a path rather than a built-in name. An existing file takes precedence over a name.
 pub fn is_file(argument: &Path) -> bool {

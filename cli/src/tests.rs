@@ -88,13 +88,14 @@ fn help_lists_each_command_in_one_group() {
     let mut program = program();
     let visible = program.get_subcommands().filter(|command| !command.is_hide_set());
     let mut visible: Vec<String> = visible.map(|command| command.get_name().to_owned()).collect();
-    let mut grouped: Vec<&str> = help::GROUPS.iter().flat_map(|(_, names)| names.iter().copied()).collect();
+    let groups = help::visible_groups(&program);
+    let mut grouped: Vec<&str> = groups.iter().flat_map(|(_, names)| names.iter().copied()).collect();
     visible.sort_unstable();
     grouped.sort_unstable();
     assert_eq!(grouped, visible);
 
     let text = program.render_help().to_string();
-    for (heading, names) in help::GROUPS {
+    for (heading, names) in groups {
         assert!(text.contains(&format!("\n{heading}:\n  {} ", names[0])), "{text}");
     }
 }

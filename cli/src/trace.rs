@@ -14,7 +14,7 @@ use quorumscope_lab::trace::{MAX_LINE_BYTES, Reader, Summary};
 use quorumscope_view::View;
 use serde_json::json;
 
-use crate::analysis::convert;
+use crate::extras::convert;
 use crate::failure::Failure;
 use crate::report::{self, Format, Output};
 use crate::run::{MAX_EVENTS, run_with_event_limit};
@@ -24,6 +24,7 @@ const GZIP_MAGIC: [u8; 2] = [0x1F, 0x8B];
 
 /// Print or verify a recorded run, or convert another system's trace
 #[derive(Debug, clap::Args)]
+#[cfg_attr(not(feature = "analyzer"), command(about = "Print or verify a recorded run"))]
 pub struct Arguments {
     #[command(subcommand)]
     command: Command,

@@ -2,7 +2,7 @@
 FROM rust:1.95-bookworm AS build
 WORKDIR /source
 COPY . .
-RUN cargo build --release --locked -p quorumscope
+RUN cargo build --release --locked -p quorumscope --features extras
 
 FROM debian:bookworm-slim
 COPY --from=build /source/target/release/quorumscope /usr/local/bin/quorumscope

@@ -7,8 +7,8 @@ use std::process::ExitCode;
 use std::time::{Duration, SystemTime};
 
 use clap::Parser;
+use quorumscope_harness::cluster::PROTOCOLS;
 use quorumscope_tests::chaos::{self, Settings};
-use quorumscope_tests::cluster::PROTOCOLS;
 
 /// The longest time that a fault stays active after the cluster has resumed progress.
 const FAULT_HOLD_TIME: Duration = Duration::from_millis(1500);

@@ -58,7 +58,8 @@ function findCovered() {
 }
 
 for (const [address, arrange] of Object.entries(PAGES)) {
-  test(`the build badge covers no control of ${address}`, async ({ lab, page }) => {
+  const tag = ["analysis.html", "map.html"].includes(address) ? "@extras" : [];
+  test(`the build badge covers no control of ${address}`, { tag }, async ({ lab, page }) => {
     await lab.visit(address);
     await addBadge(page);
     await arrange(page);

@@ -2,6 +2,7 @@
 //
 // One tab runs in Chromium and one in Firefox. Tab and REST clients read and write registers, whose history
 // `quorumscope analyze` checks. They also write unique keys, and every acknowledged key must exist at the end.
+// The executable needs the feature `analyzer`.
 
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";

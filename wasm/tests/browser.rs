@@ -1,8 +1,6 @@
 //! Tests that run in a browser.
 #![cfg(target_arch = "wasm32")]
 
-#[path = "browser/federation.rs"]
-mod federation;
 mod shared;
 
 wasm_bindgen_test::wasm_bindgen_test_configure!(run_in_browser);

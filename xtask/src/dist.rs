@@ -16,7 +16,7 @@ pub fn build() -> Result<()> {
     paths::create_empty_dir(&out)?;
     site::build_with_page()?;
     size::compress(&paths::dist())?;
-    let release_arguments = ["build", "--locked", "--release", "-p", "quorumscope", "--features", "embed-page"];
+    let release_arguments = ["build", "--locked", "--release", "-p", "quorumscope", "--features", "embed-page,extras"];
     let (binary_result, package_result) =
         paths::run_in_parallel(|| paths::run(&mut paths::cargo(&release_arguments)), package::build);
     binary_result.and(package_result)?;

@@ -1,4 +1,4 @@
-//! Installs the executable, with the pages and the documentation inside.
+//! Installs the executable, with all extras, and with the pages and the documentation inside.
 
 use crate::{page, paths, site, size};
 use anyhow::Result;
@@ -23,7 +23,7 @@ impl Install {
         } else {
             page::build(page::Build::Release)?;
         }
-        let mut install = paths::cargo(&["install", "--locked", "--path", "cli", "--features", "embed-page"]);
+        let mut install = paths::cargo(&["install", "--locked", "--path", "cli", "--features", "embed-page,extras"]);
         if self.debug {
             install.arg("--debug");
         }

@@ -25,10 +25,8 @@ const ALLOWED_LICENCES: [&str; 12] = [
 ];
 
 /// Packages whose licence is not on the allowlist, each with the reason for the exception.
-const EXCEPTIONS: [(&str, &str); 2] = [
-    ("option-ext", "MPL-2.0, unmodified, and only in a build tool that is not distributed"),
-    ("sailing-proto", "MPL-2.0, unmodified, and only in the benchmark against other crates"),
-];
+const EXCEPTIONS: [(&str, &str); 1] =
+    [("option-ext", "MPL-2.0, unmodified, and only in a build tool that is not distributed")];
 
 /// Reports every package with a disallowed licence.
 pub fn check() -> Result<()> {

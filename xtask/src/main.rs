@@ -198,14 +198,18 @@ fn start(task: Task) -> Result<ExitCode> {
         Task::BenchEvents { seeds, rounds, against: None } => events::run(seeds, rounds)?,
         Task::BenchLoad { against, rounds } => load::compare_with_commit(&against, rounds)?,
         Task::BenchRecording { arguments } => {
-            native::run_script("node/recording.mjs", &arguments, native::release_binary)?
+            native::run_script("bench/node/recording.mjs", &arguments, native::release_binary)?
         }
         Task::BenchPeers { arguments } => peers::bench_native(&arguments)?,
         Task::BenchPeersWasm { rounds } => peers::bench_wasm(rounds)?,
         Task::BenchNode { arguments } => native::run_bench("bench-node", &arguments)?,
-        Task::BenchFederation { arguments } => native::run_bench("bench-federation", &arguments)?,
-        Task::BenchLogs { arguments } => native::run_script("logs/speed.mjs", &arguments, native::release_binary)?,
-        Task::EtcdCauses { arguments } => native::run_script("logs/causes.mjs", &arguments, native::sweep_binary)?,
+        Task::BenchFederation { arguments } => native::run_federation_bench(&arguments)?,
+        Task::BenchLogs { arguments } => {
+            native::run_script("analyzer/bench/speed.mjs", &arguments, native::release_binary)?
+        }
+        Task::EtcdCauses { arguments } => {
+            native::run_script("analyzer/bench/causes.mjs", &arguments, native::sweep_binary)?
+        }
         Task::ValidateTraces { arguments } => native::validate_traces(&arguments)?,
         Task::Chaos { arguments } => native::run_chaos(&arguments)?,
         Task::Faults(faults) => faults.run()?,

@@ -1,8 +1,8 @@
 //! Long-running tasks for the native binary: `bench-node`, `bench-federation`, `chaos`, `faults`, `bench-logs`,
 //! `etcd-causes` and `validate-traces`.
 //!
-//! Each task builds `quorumscope`, unless `--binary` is given: with the `release` profile for a benchmark, and otherwise
-//! with `sweep`. The programs that they run are in `tests/`.
+//! Each task builds `quorumscope` with all extras, unless `--binary` is given: with the `release` profile for a
+//! benchmark, and otherwise with `sweep`. The programs that they run are in `tests/` and `extras/`.
 
 use crate::{features, paths};
 use anyhow::Result;
@@ -43,13 +43,20 @@ impl Faults {
     }
 }
 
+/// Runs the benchmark of a federation's processes.
+pub fn run_federation_bench(arguments: &[OsString]) -> Result<()> {
+    let mut command = paths::cargo(&["run", "--locked", "--release", "-p", "quorumscope-federation-bench"]);
+    command.args(["--bin", "bench-federation", "--no-default-features", "--"]);
+    run_with_binary(command, arguments, release_binary)
+}
+
 /// Runs a benchmark program of `extras/bench/`.
 pub fn run_bench(program: &str, arguments: &[OsString]) -> Result<()> {
-    let mut command = paths::cargo(&["run", "--locked", "--release", "-p", "quorumscope-bench", "--bin", program]);
+    let mut command = paths::cargo_in_benchmarks(&["run", "--locked", "--release", "--bin", program]);
     if program == "bench-node" {
         command.arg("--features=client");
     }
-    command.args(["--no-default-features", "--"]).env("CARGO_TARGET_DIR", paths::target());
+    command.args(["--no-default-features", "--"]);
     run_with_binary(command, arguments, release_binary)
 }
 
@@ -58,10 +65,10 @@ pub fn run_chaos(arguments: &[OsString]) -> Result<()> {
     run_with_binary(paths::cargo(&["run", "--locked", "--example", "chaos", "--"]), arguments, sweep_binary)
 }
 
-/// Runs a script of `extras/bench/`.
+/// Runs a script of `extras/`.
 pub fn run_script(path: &str, arguments: &[OsString], build_binary: fn() -> Result<PathBuf>) -> Result<()> {
     let mut node = Command::new("node");
-    node.arg(paths::root().join("extras/bench").join(path));
+    node.arg(paths::root().join("extras").join(path));
     run_with_binary(node, arguments, build_binary)
 }
 
@@ -86,12 +93,12 @@ fn run_with_binary(mut program: Command, arguments: &[OsString], build_binary: f
 
 /// Builds the executable as it is shipped, and returns its path.
 pub fn release_binary() -> Result<PathBuf> {
-    paths::run(&mut paths::cargo(&["build", "--locked", "--release", "-p", "quorumscope"]))?;
+    paths::run(&mut paths::cargo(&["build", "--locked", "--release", "-p", "quorumscope", paths::ALL_EXTRAS]))?;
     Ok(paths::target().join("release/quorumscope"))
 }
 
 /// Builds the executable with the `sweep` profile, and returns its path.
 pub fn sweep_binary() -> Result<PathBuf> {
-    paths::run(&mut paths::cargo_build(&["--profile", "sweep", "--bin", "quorumscope"]))?;
+    paths::run(&mut paths::cargo_build(&["--profile", "sweep", "--bin", "quorumscope", paths::ALL_EXTRAS]))?;
     Ok(paths::target().join("sweep/quorumscope"))
 }

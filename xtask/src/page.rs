@@ -215,7 +215,8 @@ fn replace(out: &Path, staging: &Path) -> Result<()> {
 
 /// Runs `page` in parallel with a build of the `quorumscope` binary, since an optimised wasm build uses only one core.
 pub fn with_server(page: impl FnOnce() -> Result<()> + Send) -> Result<()> {
-    let server = || paths::run(&mut paths::cargo(&["build", "--locked", "--quiet", "--bin", "quorumscope"]));
+    let server =
+        || paths::run(&mut paths::cargo(&["build", "--locked", "--quiet", "--bin", "quorumscope", paths::ALL_EXTRAS]));
     let (page, server) = paths::run_in_parallel(page, server);
     page.and(server)
 }

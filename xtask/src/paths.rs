@@ -30,6 +30,9 @@ pub fn serve_binary() -> PathBuf {
     target().join("debug/quorumscope-serve").with_extension(env::consts::EXE_EXTENSION)
 }
 
+/// The Cargo option that gives the `quorumscope` binary all the commands that an installed one has.
+pub const ALL_EXTRAS: &str = "--features=quorumscope/extras";
+
 /// Returns a `cargo build` command that runs at least four jobs, unless `CARGO_BUILD_JOBS` is set.
 ///
 /// With two jobs, cargo starts the core last, and one processor is idle while the crates on top of it compile.

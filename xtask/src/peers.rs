@@ -30,8 +30,8 @@ const WARM_UP_COMMANDS: &str = "1500000";
 const COMMANDS: &str = "1000000";
 const COMPACT_EVERY: &str = "8192";
 
-/// The build profile of all native measurements.
-const NATIVE_PROFILE: &str = "native-bench";
+/// The build profile of all measurements.
+const PROFILE: &str = "peers";
 const WASM_TARGET: &str = "wasm32-unknown-unknown";
 
 /// Runs the benchmark program with these arguments. Without any, it measures every implementation in every setup.
@@ -94,7 +94,7 @@ fn build_program() -> Result<PathBuf> {
         "build",
         "--locked",
         "--profile",
-        NATIVE_PROFILE,
+        PROFILE,
         "-p",
         "quorumscope-bench",
         "--bin",
@@ -103,17 +103,16 @@ fn build_program() -> Result<PathBuf> {
         "--features",
         "sailing",
     ])?)?;
-    Ok(paths::target().join(NATIVE_PROFILE).join("quorumscope-bench").with_extension(env::consts::EXE_EXTENSION))
+    Ok(paths::target().join(PROFILE).join("quorumscope-bench").with_extension(env::consts::EXE_EXTENSION))
 }
 
 /// Builds the wasm module and copies its runner script next to it. Returns the script's path.
 fn build_module() -> Result<PathBuf> {
-    let profile = "wasm-bench";
     let arguments =
         ["build", "--locked", "-p", "quorumscope-bench", "--lib", "--no-default-features", "--features", "sailing"];
     let mut command = cargo_with_protoc(&arguments)?;
-    paths::run(command.args(["--target", WASM_TARGET, "--profile", profile]))?;
-    let module = paths::target().join(WASM_TARGET).join(profile).join("quorumscope_bench.wasm");
+    paths::run(command.args(["--target", WASM_TARGET, "--profile", PROFILE]))?;
+    let module = paths::target().join(WASM_TARGET).join(PROFILE).join("quorumscope_bench.wasm");
     let dir = paths::root().join("target/bench-peers");
     fs::create_dir_all(&dir)?;
     let bindgen = Bindgen { nodejs: true, ..Bindgen::default() };

@@ -10,7 +10,7 @@ use std::process::Command;
 
 /// Builds the binary, and replaces `out` with the site.
 pub fn build_with_binary(out: &Path) -> Result<()> {
-    paths::run(&mut paths::cargo_build(&["--bin", "quorumscope"]))?;
+    paths::run(&mut paths::cargo_build(&["--bin", "quorumscope", paths::ALL_EXTRAS]))?;
     build_into(out, &paths::binary())
 }
 

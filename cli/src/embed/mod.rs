@@ -21,8 +21,8 @@ use quorumscope_figure::is_blank;
 use serde_json::json;
 
 use crate::failure::Failure;
+use crate::input::read_text;
 use crate::report::{self, Format, Output};
-use crate::run::read_text;
 use content::{Checked, Content};
 use files::{LOADER, Needs, STANDALONE, STYLESHEET, Site, relative_url};
 use options::{Kind, Options};

@@ -28,10 +28,8 @@ use crate::number::integer;
 use crate::parallel;
 use crate::report as output;
 use report::{FailureReport, make_report, to_text};
-pub(crate) use search::parse_seeds;
 use search::{SearchOptions, SearchPlan, replay_command, validate};
 use shard::{Merge, Shard};
-pub(crate) use sweep::progress_bar;
 use sweep::{SweepResult, sweep};
 
 /// The upper bound for `--jobs`, above any realistic core count.
@@ -43,13 +41,17 @@ const MAX_REPORT_BYTES: u64 = 64 << 20;
 const EXAMPLES: &str = "Examples:
   quorumscope explore --protocol raft --seeds 0..1000
   quorumscope explore --protocol raft --seeds 0..100000 --shard 1/4 --json > part-1.json
-  quorumscope explore --merge part-*.json
+  quorumscope explore --merge part-*.json";
+
+const NATS_EXAMPLES: &str = "
   quorumscope explore --protocol raft --seeds 0..100000 --nats nats://host:4222
   quorumscope explore --worker --nats nats://host:4222";
 
+const LACKS_NATS: bool = !cfg!(feature = "nats");
+
 /// Explore many seeds with generated faults and check every run
 #[derive(Debug, clap::Args)]
-#[command(after_help = EXAMPLES)]
+#[command(after_help = [EXAMPLES, if LACKS_NATS { "" } else { NATS_EXAMPLES }].concat())]
 pub struct Arguments {
     #[command(flatten)]
     search: SearchOptions,
@@ -74,14 +76,14 @@ pub struct Arguments {
     #[arg(conflicts_with_all = ["jobs", "shard", "nats", "worker"])]
     merge: Vec<PathBuf>,
     /// Distribute the seeds to workers through this NATS server (requires JetStream)
-    #[arg(long, value_name = "URL", conflicts_with = "shard")]
+    #[arg(long, value_name = "URL", conflicts_with = "shard", hide = LACKS_NATS)]
     nats: Option<String>,
     /// Run as a worker: take seeds from the --nats queue until Ctrl-C
     #[arg(long, requires = "nats", conflicts_with_all = SEARCH_OPTION_IDS)]
-    #[arg(conflicts_with_all = ["json", "shrink", "base_url", "shard"])]
+    #[arg(conflicts_with_all = ["json", "shrink", "base_url", "shard"], hide = LACKS_NATS)]
     worker: bool,
     /// With --worker: exit after being idle for this long
-    #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration, hide = LACKS_NATS)]
     idle: Option<Duration>,
 }
 
@@ -225,14 +227,13 @@ fn describe_failure(
 #[cfg(not(feature = "nats"))]
 mod queue {
     use super::{Duration, Failure, SearchPlan, SweepResult};
-
-    const FEATURE_MISSING: &str = "--nats: built without the `nats` feature; rebuild with it, or use --shard";
+    use crate::extras;
 
     pub(super) fn run_worker(_: &str, _: usize, _: Option<Duration>) -> Result<(), Failure> {
-        Err(Failure::input(FEATURE_MISSING))
+        Err(extras::missing("--nats", "nats"))
     }
 
     pub(super) fn coordinate(_: &str, _: &SearchPlan) -> Result<SweepResult, Failure> {
-        Err(Failure::input(FEATURE_MISSING))
+        Err(extras::missing("--nats", "nats"))
     }
 }

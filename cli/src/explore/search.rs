@@ -14,6 +14,7 @@ use quorumscope_lab::scenario::{
 };
 use serde::{Deserialize, Serialize};
 
+use crate::input::parse_seeds;
 use crate::number::integer;
 
 /// The crate version plus the digest of the simulator's sources from `build.rs`. A different engine may produce a
@@ -220,25 +221,6 @@ fn parse_settings_profile(name: &str) -> Result<raft::Profile, String> {
         .into_iter()
         .find(|profile| profile.name() == name)
         .ok_or_else(|| unknown("profile", name, known_names))
-}
-
-/// Parses a non-empty seed range `A..B` (end exclusive, at most 2^53). A count `N` means `0..N`.
-pub(crate) fn parse_seeds(text: &str) -> Result<Range<u64>, String> {
-    let syntax_error = || format!("--seeds {text}: expected a range such as 0..100 (end exclusive), or a count");
-    let (first, end) = text.split_once("..").unwrap_or(("0", text));
-    let is_number = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
-    if !is_number(first) || !is_number(end) {
-        return Err(syntax_error());
-    }
-    // Saturate on overflow; the checks below reject the value.
-    let [first, end] = [first, end].map(|text| text.parse().unwrap_or(u64::MAX));
-    if first >= end {
-        return Err(format!("--seeds {text} is empty: the end of the range is exclusive"));
-    }
-    if end - 1 > Scenario::MAX_SEED {
-        return Err(format!("--seeds {text}: seeds must be below 2^53"));
-    }
-    Ok(first..end)
 }
 
 /// Returns the command line that reproduces `seed`, with `--shrink` if `shrink` is set.

@@ -3,7 +3,6 @@
 use std::ops::Range;
 use std::time::{Duration, Instant};
 
-use indicatif::{ProgressBar, ProgressStyle};
 use quorumscope_lab::check::property::LIVENESS;
 use quorumscope_lab::explore::{Outcome, explore_property};
 use quorumscope_lab::scenario::ScenarioError;
@@ -25,7 +24,7 @@ pub(super) struct SweepResult {
 /// Explores all seeds of the range, or up to the first that fails.
 pub(super) fn sweep(search_plan: &SearchPlan, seeds: Range<u64>, threads: usize) -> Result<SweepResult, ScenarioError> {
     let started = Instant::now();
-    let bar = progress_bar(seeds.end - seeds.start);
+    let bar = parallel::progress_bar(seeds.end - seeds.start);
     let run = |_, seed| {
         let scenario = search_plan.scenario(seed);
         let has_spare = scenario.nodes.len() > search_plan.search.nodes as usize;
@@ -48,10 +47,4 @@ pub(super) fn sweep(search_plan: &SearchPlan, seeds: Range<u64>, threads: usize)
     });
     bar.finish_and_clear();
     status.map(|()| SweepResult { elapsed: started.elapsed(), ..result })
-}
-
-/// Creates a progress bar on standard error, hidden unless that is a terminal.
-pub(crate) fn progress_bar(seeds: u64) -> ProgressBar {
-    let style = ProgressStyle::with_template("{bar:40} {pos}/{len} seeds, {per_sec}, {eta} left {msg}");
-    ProgressBar::new(seeds).with_style(style.unwrap_or_else(|_| ProgressStyle::default_bar()))
 }

@@ -17,12 +17,12 @@ use quorumscope_server::backup::groups::GroupsBackup;
 use quorumscope_server::{ClusterKind, NEWEST_FORMAT, backup};
 use serde_json::{Value, json};
 
-use super::kv::ConnectionOptions;
-use super::members::{array_items, cell_text, format_table};
 use super::roles;
 use super::voters;
+use crate::connection::ConnectionOptions;
 use crate::failure::Failure;
 use crate::report::{Format, Output};
+use crate::table::{array_items, cell_text, format_table};
 
 /// For how long, and at which interval, `status` checks a node before it reports it as not ready. A healthy node is not
 /// ready for a moment during an election, or when it receives a burst of entries.

@@ -24,6 +24,7 @@ use tokio::time::sleep;
 
 use super::keys::{ClusterOptions, generate, keys_failure};
 use super::{preflight, roles};
+use crate::extras;
 use crate::failure::Failure;
 use crate::process::shutdown_signal;
 use crate::runtime::block_on;
@@ -46,14 +47,16 @@ const EXAMPLES: &str = "Examples:
   quorumscope cluster --dir three
   quorumscope cluster --dir four --protocol pbft --web
   quorumscope cluster --dir five --nodes 5 --zones a,b,c --latency 40ms
-  quorumscope cluster --dir seven --nodes 5 --observers 2
+  quorumscope cluster --dir seven --nodes 5 --observers 2";
+
+const FEDERATION_EXAMPLES: &str = "
   quorumscope cluster --dir sharded --shards 16
   quorumscope cluster --dir agents --federation --nodes 5 --zones a,b,c --latency 5ms
   quorumscope cluster --dir world --federation --regions eu,us,ap --latency 20ms";
 
 /// Run a cluster of node processes on this machine, until Ctrl-C
 #[derive(Debug, clap::Args)]
-#[command(after_help = EXAMPLES)]
+#[command(after_help = [EXAMPLES, if cfg!(feature = "federation") { FEDERATION_EXAMPLES } else { "" }].concat())]
 pub struct Arguments {
     /// Cluster directory. If it already contains a cluster, that cluster is restarted and the other options must match
     #[arg(long)]
@@ -350,6 +353,7 @@ async fn await_ready(processes: impl Iterator<Item = &Process>) {
 /// Loads a node's configuration and checks that its ports are free.
 fn load_and_check_ports(file: &Path) -> Result<NodeConfig, Failure> {
     let config = NodeConfig::load(file).map_err(|error| Failure::input(error.to_string()))?;
+    extras::check_node(&config)?;
     for address in [config.server.listen_api, config.node.listen_peer] {
         std::net::TcpListener::bind(address).map_err(|error| {
             let remedy = "stop the process that uses it, or choose a new --dir and another --port";

@@ -13,8 +13,11 @@ use quorumscope_server::token::Operation;
 use quorumscope_server::{ClusterKind, advice};
 use serde_json::json;
 
+use crate::extras;
 use crate::failure::Failure;
 use crate::report::{Format, Output};
+
+const LACKS_FEDERATION: bool = !cfg!(feature = "federation");
 
 // The capacity that a node offers to agents by default.
 const DEFAULT_CPU_MILLI: u32 = 4_000;
@@ -129,25 +132,29 @@ pub struct ClusterOptions {
     #[arg(long, value_name = "NODES", value_delimiter = ',', requires = "trust")]
     voters: Vec<NodeId>,
     /// Divide the keys among this many Raft groups, up to 64
-    #[arg(long, value_name = "N")]
+    #[arg(long, value_name = "N", hide = LACKS_FEDERATION)]
     pub shards: Option<u16>,
     /// Run agents instead of a key-value store
-    #[arg(long)]
+    #[arg(long, hide = LACKS_FEDERATION)]
     pub federation: bool,
     /// With --federation: 3 to 9 regions, separated by commas. Each gets a gateway, --nodes voters and --observers
-    #[arg(long, value_delimiter = ',', requires = "federation")]
+    #[arg(long, value_delimiter = ',', requires = "federation", hide = LACKS_FEDERATION)]
     pub regions: Vec<String>,
     /// With --federation: thousandths of a core that each node offers to agents [default: 4000]
-    #[arg(long, requires = "federation")]
+    #[arg(long, requires = "federation", hide = LACKS_FEDERATION)]
     pub cpu_milli: Option<u32>,
     /// With --federation: mebibytes that each node offers to agents [default: 4096]
-    #[arg(long, requires = "federation")]
+    #[arg(long, requires = "federation", hide = LACKS_FEDERATION)]
     pub memory_mib: Option<u32>,
 }
 
 impl ClusterOptions {
     /// The plan for this cluster on the loopback address.
     pub fn plan(&self) -> Result<ClusterPlan, Failure> {
+        if LACKS_FEDERATION && (self.federation || self.shards.is_some()) {
+            return Err(extras::missing(if self.federation { "--federation" } else { "--shards" }, "federation"));
+        }
+
         let observers = self.observers.unwrap_or(0);
         let latency = self.latency;
         let protocol = self.protocol.unwrap_or_default();

@@ -1,19 +1,17 @@
 //! The commands that set up, run and use native nodes.
 
 mod admin;
-mod agent;
 mod cluster;
 mod keys;
 mod kv;
-pub mod members;
 mod node;
 mod preflight;
 mod roles;
-mod shards;
 mod voters;
 
 use std::process::ExitCode;
 
+use crate::extras::{agent, shards};
 use crate::failure::Failure;
 
 /// These commands appear beside the others, at the top level.

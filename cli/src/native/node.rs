@@ -8,10 +8,12 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use quorumscope_core::types::NodeId;
+#[cfg(feature = "federation")]
 use quorumscope_federation_server::GroupDaemon;
 use quorumscope_server::config::{NodeConfig, ProtocolKind};
 use quorumscope_server::{Daemon, NodeError, RetiredState, StoreError, telemetry};
 
+use crate::extras;
 use crate::failure::Failure;
 use crate::process::shutdown_signal;
 use crate::runtime::block_on;
@@ -44,16 +46,15 @@ pub struct Arguments {
 
 pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
     let config = NodeConfig::load(&arguments.config).map_err(|error| Failure::input(error.to_string()))?;
+    extras::check_node(&config)?;
     let node = config.node.id;
     let data_dir = config.node.data.clone();
     let to_failure = |error| node_failure(&config, &error);
     if arguments.init {
-        let init = if has_groups(&config) { GroupDaemon::init } else { Daemon::init };
         init(&config).map_err(to_failure)?;
         println!("formatted {} for {node}", data_dir.display());
     } else if let Some(file) = &arguments.restore {
         let backup = std::fs::read(file).map_err(|error| Failure::reading(file, &error))?;
-        let restore = if has_groups(&config) { GroupDaemon::restore } else { Daemon::restore };
         restore(&config, &backup).map_err(|error| match error {
             NodeError::Input(problem) => Failure::input(format!("{}: {problem}", file.display())),
             other => to_failure(other),
@@ -68,9 +69,20 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Returns whether the node belongs to a federation or a sharded cluster.
-fn has_groups(config: &NodeConfig) -> bool {
-    config.cluster.agents.is_some() || config.cluster.shards.is_some()
+fn init(config: &NodeConfig) -> Result<(), NodeError> {
+    #[cfg(feature = "federation")]
+    if extras::has_groups(config) {
+        return GroupDaemon::init(config);
+    }
+    Daemon::init(config)
+}
+
+fn restore(config: &NodeConfig, backup: &[u8]) -> Result<(), NodeError> {
+    #[cfg(feature = "federation")]
+    if extras::has_groups(config) {
+        return GroupDaemon::restore(config, backup);
+    }
+    Daemon::restore(config, backup)
 }
 
 /// Runs the node until it fails or receives a signal.
@@ -80,7 +92,8 @@ async fn serve(config: NodeConfig) -> Result<(), Failure> {
     let startup_config = config.clone();
     let stop_failure = |reason: String| Failure::environment(format!("the node stopped: {reason}"));
     let mut stop = std::pin::pin!(shutdown_signal());
-    if has_groups(&config) {
+    #[cfg(feature = "federation")]
+    if extras::has_groups(&config) {
         let mut daemon = tokio::select! {
             biased;
             () = &mut stop => return Ok(()),

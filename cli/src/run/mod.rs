@@ -5,9 +5,7 @@ mod text;
 mod variant;
 
 use std::collections::BTreeMap;
-use std::fs::File;
-use std::io::Read as _;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::ExitCode;
 
 use quorumscope_core::types::Time;
@@ -15,9 +13,7 @@ use quorumscope_figure::scenarios;
 use quorumscope_lab::check::linearizable::{self, Verdict};
 use quorumscope_lab::check::property;
 use quorumscope_lab::explore::{ProgressMonitor, ProgressResult};
-use quorumscope_lab::scenario::{
-    ExpectationResult, Fact, LINEARIZABILITY_BUDGET, MAX_DOCUMENT_BYTES, Run, Scenario, UNDECIDED,
-};
+use quorumscope_lab::scenario::{ExpectationResult, Fact, LINEARIZABILITY_BUDGET, Run, Scenario, UNDECIDED};
 use quorumscope_lab::state::Violation;
 use quorumscope_view::View;
 use quorumscope_view::run_summary::{self, Summary, SummaryEvent};
@@ -155,26 +151,6 @@ impl From<&ExpectationResult> for ExpectationReport {
             detail: detail.to_owned(),
         }
     }
-}
-
-/// Parses a seed, which must be below 2^53.
-pub fn parse_seed(text: &str) -> Result<u64, &'static str> {
-    match text.parse::<u64>() {
-        Ok(seed) if seed <= Scenario::MAX_SEED => Ok(seed),
-        _ => Err("expected a non-negative integer below 2^53"),
-    }
-}
-
-/// Reads a scenario file, rejecting trace files.
-pub fn read_text(path: &Path) -> Result<String, Failure> {
-    let mut text = String::new();
-    let read = File::open(path).and_then(|file| file.take(MAX_DOCUMENT_BYTES as u64 + 1).read_to_string(&mut text));
-    read.map_err(|error| Failure::reading(path, &error))?;
-    let file = path.display();
-    if text.starts_with("{\"quorumscope_trace\"") {
-        return Err(Failure::input(format!("{file} is a trace: print it with quorumscope trace show {file}")));
-    }
-    Ok(text)
 }
 
 /// Runs the simulation up to `until`, processing at most `max_events` events. The limit is checked after each event,

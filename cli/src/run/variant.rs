@@ -22,7 +22,7 @@ pub struct Overrides {
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=i64::from(MAX_NODES)))]
     nodes: Option<u32>,
     /// Override the scenario's seed
-    #[arg(long, value_name = "N", value_parser = super::parse_seed)]
+    #[arg(long, value_name = "N", value_parser = crate::input::parse_seed)]
     seed: Option<u64>,
 }
 

@@ -1,48 +1,39 @@
 //! End-to-end tests of `config` and `cluster`.
 
-use std::io::{BufRead as _, BufReader};
-use std::net::{TcpListener, TcpStream};
-use std::process::{Child, ChildStdout, Command, Stdio};
-use std::time::Duration;
+use std::net::TcpStream;
+use std::process::Command;
 
-use rustix::process::{Pid, Signal, kill_process};
+use quorumscope_harness::command::binary;
+use quorumscope_harness::process::{PipedProcess, Sandbox, Signal};
+use quorumscope_harness::wait_until;
+use rustix::process::{Pid, kill_process};
 
 use super::{expect_error, lossy_text, quorumscope, test_dir};
 
 /// A running `quorumscope cluster`, killed on drop.
 struct Cluster {
-    child: Child,
-    output: BufReader<ChildStdout>,
+    supervisor: PipedProcess,
     nodes: Vec<Pid>,
     announcement: String,
 }
 
 impl Cluster {
     fn start(dir: &str, port: u16) -> Self {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_quorumscope"));
-        command.args(["cluster", "--dir", dir, "--port", &port.to_string()]).stdout(Stdio::piped());
-        let mut child = command.env("QUORUMSCOPE_NODE_SEGMENT_BYTES", "65536").spawn().expect("the binary starts");
-        let output = BufReader::new(child.stdout.take().expect("a pipe"));
-        let mut cluster = Self { child, output, nodes: Vec::new(), announcement: String::new() };
+        let mut command = Command::new(binary());
+        command.args(["cluster", "--dir", dir, "--port", &port.to_string()]);
+        let supervisor = PipedProcess::start(command.env("QUORUMSCOPE_NODE_SEGMENT_BYTES", "65536"));
+        let announcement = supervisor.stdout.read_until("Ctrl-C").join("\n");
         let parse_pid = |line: &str| Pid::from_raw(line.split_once(" pid ")?.1.split(' ').next()?.parse().ok()?);
-        cluster.announcement = cluster.read_until("Ctrl-C");
-        cluster.nodes = cluster.announcement.lines().filter_map(parse_pid).collect();
-        assert!(cluster.nodes.len() >= 3, "{}", cluster.announcement);
-        cluster
+        let nodes: Vec<_> = announcement.lines().filter_map(parse_pid).collect();
+        assert!(nodes.len() >= 3, "{announcement}");
+        Self { supervisor, nodes, announcement }
     }
 
-    fn read_until(&mut self, words: &str) -> String {
-        let mut text = String::new();
-        while !text.contains(words) {
-            assert!(self.output.read_line(&mut text).expect("text") > 0, "the cluster ended: {text}");
-        }
-        text
-    }
-}
-
-impl Drop for Cluster {
-    fn drop(&mut self) {
-        let _ = self.child.kill().and_then(|()| self.child.wait());
+    /// Sends SIGINT, after which the command must exit with success.
+    fn interrupt(mut self) {
+        self.supervisor.process.signal(Signal::INT);
+        let output = self.supervisor.wait_for_output();
+        assert!(output.status.success(), "{output:?}");
     }
 }
 
@@ -50,32 +41,17 @@ fn node_addresses(base: u16) -> impl Iterator<Item = (&'static str, u16)> {
     [1, 2, 3, 4, 101, 102, 103, 104].into_iter().map(move |offset| ("127.0.0.1", base + offset))
 }
 
-/// Finds a free base port. The range is below the ephemeral ports, and no other test uses it.
-fn free_base_port() -> u16 {
-    let mut bases = (0..20).map(|step| 9_400 + 4 * ((std::process::id() + step) % 20) as u16);
-    bases.find(|base| node_addresses(*base).all(|address| TcpListener::bind(address).is_ok())).expect("free ports")
-}
-
-fn eventually(description: &str, condition: impl Fn() -> bool) {
-    for _ in 0..600 {
-        if condition() {
-            return;
-        }
-        std::thread::sleep(Duration::from_millis(100));
-    }
-    panic!("{description}");
-}
-
 /// The cluster keeps its data and membership, survives the loss of a node, and stops with its supervisor.
 #[test]
 fn cluster_survives_restarts_and_leaves_no_orphans() {
-    let dir = test_dir("cluster").display().to_string();
-    let port = free_base_port();
+    let sandbox = Sandbox::new(&test_dir("cluster"));
+    let dir = sandbox.dir.display().to_string();
+    let port = sandbox.port;
     let client_file = format!("{dir}/client.toml");
     let have_nodes_stopped = || node_addresses(port).all(|address| TcpStream::connect(address).is_err());
 
-    let mut cluster = Cluster::start(&dir, port);
-    eventually("a write succeeds", || {
+    let cluster = Cluster::start(&dir, port);
+    wait_until("a write succeeds", || {
         quorumscope(&["kv", "set", "x", "kept", "--client", &client_file]).status.success()
     });
 
@@ -95,34 +71,33 @@ fn cluster_survives_restarts_and_leaves_no_orphans() {
 
     // Prepare a fourth node, and stop the cluster.
     assert!(quorumscope(&["config", "add-node", "--dir", &dir]).status.success());
-    let mut init = Command::new(env!("CARGO_BIN_EXE_quorumscope"));
+    let mut init = Command::new(binary());
     init.args(["node", "--config", &format!("{dir}/n4/node.toml"), "--init"]);
     assert!(init.env("QUORUMSCOPE_NODE_SEGMENT_BYTES", "65536").output().expect("the binary starts").status.success());
-    kill_process(Pid::from_child(&cluster.child), Signal::INT).expect("a live process");
-    assert!(cluster.child.wait().expect("the process exits").success() && have_nodes_stopped());
+    cluster.interrupt();
+    assert!(have_nodes_stopped());
 
     // After a restart, n4 replaces n3.
     let has_role =
         |table: &str, node: &str, role: &str| table.lines().any(|line| line.starts_with(node) && line.contains(role));
     let admin =
         |words: &[&str]| lossy_text(&quorumscope(&[&["admin"], words, &["--client", &client_file]].concat()).stdout);
-    let mut cluster = Cluster::start(&dir, port);
+    let cluster = Cluster::start(&dir, port);
     let is_listed = |list: &str, node: &str| {
         let rows: serde_json::Value = serde_json::from_str(&admin(&["status", "--json"])).unwrap_or_default();
         rows[0][list].as_array().is_some_and(|nodes| nodes.contains(&node.into()))
     };
     let change_membership = |words: [&str; 2], is_done: &dyn Fn() -> bool| {
-        eventually(words[0], || !admin(&words).is_empty() || is_done());
+        wait_until(words[0], || !admin(&words).is_empty() || is_done());
     };
     change_membership(["add", "n4"], &|| is_listed("learners", "n4"));
     change_membership(["promote", "n4"], &|| is_listed("voters", "n4"));
     change_membership(["remove", "n3"], &|| has_role(&admin(&["status"]), "n3", "removed"));
-    eventually("the status calls n3 removed", || has_role(&admin(&["status"]), "n3", "removed"));
-    kill_process(Pid::from_child(&cluster.child), Signal::INT).expect("a live process");
-    assert!(cluster.child.wait().expect("the process exits").success());
+    wait_until("the status calls n3 removed", || has_role(&admin(&["status"]), "n3", "removed"));
+    cluster.interrupt();
 
     // The membership and the data survive another restart, and the loss of n1.
-    let mut cluster = Cluster::start(&dir, port);
+    let cluster = Cluster::start(&dir, port);
     let announcement = &cluster.announcement;
     // On an overloaded machine, the command may time out waiting for a leader and print "unknown".
     assert!(
@@ -130,14 +105,14 @@ fn cluster_survives_restarts_and_leaves_no_orphans() {
             || announcement.contains("unknown"),
         "{announcement}"
     );
-    eventually("n3 is still removed", || has_role(&admin(&["status"]), "n3", "removed"));
+    wait_until("n3 is still removed", || has_role(&admin(&["status"]), "n3", "removed"));
     kill_process(cluster.nodes[0], Signal::KILL).expect("a live process");
-    cluster.read_until("n1 stopped");
-    eventually("two nodes answer", || {
+    cluster.supervisor.stdout.wait_for("n1 stopped");
+    wait_until("two nodes answer", || {
         lossy_text(&quorumscope(&["kv", "get", "x", "--client", &client_file]).stdout).contains("kept")
     });
     drop(cluster);
-    eventually("the nodes stop after their supervisor is killed", have_nodes_stopped);
+    wait_until("the nodes stop after their supervisor is killed", have_nodes_stopped);
 }
 
 #[test]
@@ -160,13 +135,6 @@ fn config_validates_input_and_prints_token() {
     assert!(expect_error(&[&token_command[..], &["read"]].concat()).contains("expected get, set, delete or admin"));
     let printed = lossy_text(&quorumscope(&[&token_command[..], &["get,set"]].concat()).stdout);
     assert_eq!((printed.lines().count(), printed.split('.').count()), (1, 3));
-}
-
-#[test]
-fn join_without_config_suggests_add_node() {
-    let config = test_dir("join").join("node.toml").display().to_string();
-    let line = expect_error(&["federation", "join", "--config", &config, "--invitation", "invitation"]);
-    assert!(line.contains(&config) && line.contains("config add-node"), "{line}");
 }
 
 #[test]

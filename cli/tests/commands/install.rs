@@ -3,6 +3,8 @@
 use std::fs;
 use std::process::Command;
 
+use quorumscope_harness::command::binary;
+
 use super::{expect_error, lossy_text, quorumscope, sweep, test_dir};
 
 #[test]
@@ -12,8 +14,7 @@ fn bash_completion_omits_hidden_commands() {
     for (typed_words, expected_completions) in
         [(&["co"][..], "config completions"), (&["serve", "--no"], "--nodes"), (&["ref"], "")]
     {
-        let output =
-            Command::new("bash").args(["-c", script, env!("CARGO_BIN_EXE_quorumscope")]).args(typed_words).output();
+        let output = Command::new("bash").args(["-c", script]).arg(binary()).args(typed_words).output();
         assert_eq!(lossy_text(&output.expect("bash starts").stdout).trim(), expected_completions);
     }
 }
@@ -29,7 +30,7 @@ fn completions_accepts_only_known_shells() {
 #[test]
 #[cfg(not(feature = "embed-page"))]
 fn serve_without_page_suggests_install() {
-    let mut serve = Command::new(env!("CARGO_BIN_EXE_quorumscope"));
+    let mut serve = Command::new(binary());
     let output = serve.arg("serve").current_dir(test_dir("no-page")).output().expect("the binary starts");
     assert_eq!(output.status.code(), Some(3));
     assert!(lossy_text(&output.stderr).contains("cargo xtask install"));
@@ -41,9 +42,9 @@ fn help_examples_run_in_an_empty_directory() {
     let help = lossy_text(&quorumscope(&["--help"]).stdout);
     let examples = help.lines().filter_map(|line| line.strip_prefix("  quorumscope "));
     let examples: Vec<_> = examples.filter(|example| *example != "serve").collect();
-    assert_eq!(examples.len(), 3);
+    assert_eq!(examples.len(), if cfg!(feature = "analyzer") { 3 } else { 2 });
     for example in examples {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_quorumscope"));
+        let mut command = Command::new(binary());
         command.args(example.replace("0..20", if sweep::is_complete() { "0..20" } else { "0..1" }).split(' '));
         let output = command.current_dir(test_dir("help-examples")).output().expect("the binary starts");
         assert!(output.status.success(), "{example}: {}", lossy_text(&output.stderr));
@@ -76,9 +77,7 @@ fn lessons_and_their_pages_open_by_name() {
 #[test]
 fn files_take_precedence_over_built_in_names() {
     let dir = test_dir("shadowed-names");
-    for (command, name) in [("run", "leader-crash"), ("analyze", "etcd-slow-disk")] {
-        fs::write(dir.join(name), "neither a scenario nor a log").expect("the directory is writable");
-        let output = Command::new(env!("CARGO_BIN_EXE_quorumscope")).args([command, name]).current_dir(&dir).output();
-        assert_eq!(output.expect("the binary starts").status.code(), Some(2), "{command}");
-    }
+    fs::write(dir.join("leader-crash"), "neither a scenario nor a log").expect("the directory is writable");
+    let output = Command::new(binary()).args(["run", "leader-crash"]).current_dir(&dir).output();
+    assert_eq!(output.expect("the binary starts").status.code(), Some(2));
 }

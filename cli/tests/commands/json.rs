@@ -2,32 +2,13 @@
 
 use std::fs;
 
-use serde_json::Value;
+use quorumscope_harness::command::{json_lines, single_json_value};
 
 use super::{lossy_text, quorumscope, shipped_scenario, test_dir};
-
-/// Runs a command with `--json`, checks its exit code, and parses each line of its output.
-#[track_caller]
-fn json_lines(arguments: &[&str], expected_code: i32) -> Vec<Value> {
-    let output = quorumscope(&[arguments, &["--json"]].concat());
-    assert_eq!(output.status.code(), Some(expected_code), "{arguments:?}: {}", lossy_text(&output.stderr));
-    lossy_text(&output.stdout).lines().map(|line| serde_json::from_str(line).expect(line)).collect()
-}
-
-/// Runs a command that must succeed and print exactly one JSON value.
-#[track_caller]
-fn single_json_value(arguments: &[&str]) -> Value {
-    let mut lines = json_lines(arguments, 0);
-    assert_eq!(lines.len(), 1, "{arguments:?}");
-    lines.remove(0)
-}
 
 #[test]
 fn lists_and_lookups_print_json() {
     assert!(single_json_value(&["run", "--list"]).as_array().unwrap().contains(&"leader-crash".into()));
-    assert!(json_lines(&["federation", "rules"], 0).iter().any(|rule| rule["name"] == "fence-records"));
-    let slot = lossy_text(&quorumscope(&["shards", "slot", "x"]).stdout);
-    assert_eq!(single_json_value(&["shards", "slot", "x"])["slot"].to_string(), slot.trim());
 }
 
 #[test]
@@ -60,23 +41,8 @@ fn config_commands_print_json() {
 }
 
 #[test]
-fn federation_run_json_reports_violation() {
-    assert!(single_json_value(&["federation", "run", "zone-first"])["violation"].is_null());
-    let failed_run = json_lines(&["federation", "run", "zone-first", "--rule-off", "zone-first"], 1);
-    assert!(failed_run[0]["violation"].is_string(), "{failed_run:?}");
-    assert!(failed_run[0]["timeline"][0]["text"].is_string(), "{failed_run:?}");
-}
-
-#[test]
 fn seeds_accept_count_or_range() {
     let explore = ["explore", "--protocol", "raft", "--nodes", "1", "--faults", "none", "--seeds"];
     let events = |seeds| single_json_value(&[&explore[..], &[seeds]].concat())["events"].as_u64().unwrap();
     assert_eq!(events("1"), events("0..1"));
-
-    let sharded = ["federation", "explore", "--sharded", "--seeds"];
-    let events =
-        |seeds: &[&str]| single_json_value(&[&sharded, seeds].concat())["coverage"]["events"].as_u64().unwrap();
-    let second_seed = events(&["1..2"]);
-    assert_eq!(events(&["2"]), events(&["0..1"]) + second_seed);
-    assert_eq!(events(&["1", "--first", "1"]), second_seed);
 }

@@ -2,23 +2,22 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Output};
 
 use quorumscope_core::rng::Rng;
+use quorumscope_harness::command::{expect_error, lossy_text, quorumscope, test_dir};
 use serde_json::Value;
 
-mod agents;
-mod analyses;
 mod challenges;
 mod clients;
 mod cluster;
 mod distributed;
 mod embed;
+#[cfg(not(all(feature = "analyzer", feature = "federation", feature = "tester", feature = "nats")))]
+mod extras;
 mod figures;
 mod install;
 mod json;
 mod judge_logs;
-mod maelstrom;
 mod properties;
 mod retire;
 use quorumscope_testing::sweep;
@@ -26,39 +25,12 @@ mod summaries;
 mod traces;
 mod verdicts;
 
-fn quorumscope(arguments: &[&str]) -> Output {
-    Command::new(env!("CARGO_BIN_EXE_quorumscope")).args(arguments).output().expect("the binary starts")
-}
-
-fn lossy_text(bytes: &[u8]) -> String {
-    String::from_utf8_lossy(bytes).into_owned()
-}
-
-/// Creates an empty directory for one test.
-fn test_dir(name: &str) -> PathBuf {
-    let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join(name);
-    let _ = fs::remove_dir_all(&dir);
-    fs::create_dir_all(&dir).expect("the directory can be created");
-    dir
-}
-
 fn scenarios_dir() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../scenarios")
 }
 
 fn shipped_scenario(name: &str) -> String {
     scenarios_dir().join(name).display().to_string()
-}
-
-/// Runs a command that must be rejected as invalid input, and returns its one-line error.
-#[track_caller]
-fn expect_error(arguments: &[&str]) -> String {
-    let output = quorumscope(arguments);
-    let line = lossy_text(&output.stderr);
-    assert_eq!(output.status.code(), Some(2), "{arguments:?}: {line}");
-    assert_eq!(line.trim_end().lines().count(), 1, "{arguments:?}: {line}");
-    assert!(output.stdout.is_empty(), "{arguments:?}");
-    line
 }
 
 #[test]

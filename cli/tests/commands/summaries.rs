@@ -3,6 +3,8 @@
 use std::fs;
 use std::process::Command;
 
+use quorumscope_harness::command::binary;
+
 use super::{expect_error, lossy_text, quorumscope, test_dir};
 
 /// Returns the output of `run`, after checking its exit code and its length.
@@ -126,7 +128,7 @@ fn tutorial_works_in_an_empty_directory() {
         }
         for line in expected_code.lines() {
             let arguments = line.strip_prefix("quorumscope ").expect("an installed command").split(' ');
-            let output = Command::new(env!("CARGO_BIN_EXE_quorumscope")).args(arguments).current_dir(&dir).output();
+            let output = Command::new(binary()).args(arguments).current_dir(&dir).output();
             let output = output.expect("the binary starts");
             printed = lossy_text(&output.stdout);
             let finds_failure = line.contains(" explore ");

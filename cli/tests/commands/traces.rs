@@ -4,6 +4,7 @@ use std::fs;
 
 use quorumscope_core::record::{Body, Command, Record};
 use quorumscope_core::types::{NodeId, Time};
+use quorumscope_harness::command::binary;
 use quorumscope_lab::scenario::{Run, Scenario};
 use quorumscope_lab::trace::{self, Header};
 
@@ -183,7 +184,7 @@ fn trace_write_follows_symlink() {
 #[test]
 fn trace_to_device_names_unusable_temporary_directory() {
     let missing = test_dir("no-temporary").join("missing").display().to_string();
-    let output = std::process::Command::new(env!("CARGO_BIN_EXE_quorumscope"))
+    let output = std::process::Command::new(binary())
         .args(["run", &shipped_scenario("first-election.toml"), "--trace", "/dev/null"])
         .env("TMPDIR", &missing)
         .output()

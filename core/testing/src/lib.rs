@@ -9,6 +9,7 @@ pub mod cluster;
 pub mod epochs;
 pub mod evidence;
 pub mod executor;
+pub mod guides;
 mod keys;
 pub mod properties;
 

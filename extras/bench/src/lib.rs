@@ -10,7 +10,7 @@
 //! # Settings
 //!
 //! Each crate is driven as its documentation shows, with the best settings for this loop. All are compiled with the
-//! same workspace profile, `native-bench` or `wasm-bench`.
+//! same profile, `peers`.
 //!
 //! | contender | pre-vote | check-quorum | settings |
 //! | --- | --- | --- | --- |

@@ -46,6 +46,9 @@ pub mod spec;
 #[doc(hidden)]
 pub mod status;
 mod streams;
+#[cfg(any(test, feature = "testing"))]
+#[doc(hidden)]
+pub mod testing;
 #[cfg(test)]
 mod tests;
 mod voters;

@@ -41,10 +41,6 @@
 //! # }
 //! ```
 
-// The tests that `quorumscope-federation-server` shares with this crate refer to it by name.
-#[cfg(test)]
-extern crate self as quorumscope_server;
-
 pub mod api;
 #[doc(hidden)]
 pub mod daemon;

@@ -4,6 +4,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use futures_util::future::try_join_all;
+use quorumscope_harness::asynchronous::wait_until;
 use quorumscope_node::ProtocolKind::{self, HotStuff, Hybrid, Paxos, Pbft, Raft};
 use quorumscope_node::testing::TestCluster;
 use quorumscope_node::{ClusterPlan, Config, Handle, Node, NodeId, OnDisk, Update};
@@ -47,15 +48,6 @@ fn assert_mentions(message: impl ToString, expected: &str) {
 
 async fn with_timeout<T>(future: impl Future<Output = T>) -> T {
     tokio::time::timeout(Duration::from_secs(120), future).await.expect("timed out")
-}
-
-async fn wait_until(condition: impl Fn() -> bool) {
-    with_timeout(async {
-        while !condition() {
-            tokio::time::sleep(Duration::from_millis(5)).await;
-        }
-    })
-    .await;
 }
 
 /// Returns why node 0 fails to start, or stops afterwards.
@@ -117,7 +109,7 @@ async fn retry_after_restart_is_applied_once() {
         leader_disk.state().blocking_method = "apply";
 
         let proposal = tokio::spawn(async move { proposer.propose(0).await });
-        wait_until(|| SimDisk::of_node(cluster.config(third_node)).state().committed.rows == [0]).await;
+        wait_until(async || SimDisk::of_node(cluster.config(third_node)).state().committed.rows == [0]).await;
         cluster.restart(third_node).await.unwrap();
         leader_disk.state().failing_method = "apply";
         leader_disk.state().blocking_method = "";
@@ -213,13 +205,13 @@ async fn slow_transfer_needs_one_export() {
         }
         cluster.restart(2).await.unwrap();
         let ((), mut updates) = cluster.node(2).subscribe(|_| ()).await.unwrap();
-        wait_until(|| exports() > 0).await;
+        wait_until(async || exports() > 0).await;
         append_and_compact(&cluster, 120, &[0, 1]).await;
         disks[0].state().blocking_method = "";
         disks[1].state().blocking_method = "";
 
         // Compact them again while the installation is blocked.
-        wait_until(|| disks[2].call_count("install") > 0).await;
+        wait_until(async || disks[2].call_count("install") > 0).await;
         append_and_compact(&cluster, 240, &[0, 1]).await;
         disks[2].state().blocking_method = "";
         assert_rows(&cluster, 360).await;

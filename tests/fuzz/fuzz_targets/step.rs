@@ -2,5 +2,5 @@
 #![no_main]
 
 libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
-    quorumscope_fuzz::fuzz_node(bytes);
+    quorumscope_tests::fuzz::fuzz_node(bytes);
 });

@@ -4,14 +4,14 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
 use std::thread::{self, ScopedJoinHandle, sleep};
 use std::time::{Duration, Instant};
 
+use quorumscope_harness::cluster::Cluster;
+use quorumscope_harness::http::Connection;
+use quorumscope_harness::{TIMEOUT, wait_until};
 use serde_json::{Value, json};
 
 use super::counter::{self, CLIENTS, CounterClient, CounterState, KEY, PREFIX};
 use super::watcher::{self, Watcher};
 use super::{ChaosRng, Report, SetOnDrop};
-use crate::cluster::Cluster;
-use crate::http::Connection;
-use crate::{TIMEOUT, wait_until};
 
 /// How long the mover waits for a range move. The move continues after this timeout.
 const MOVE_TIMEOUT: Duration = Duration::from_secs(3);

@@ -10,11 +10,11 @@ use std::time::{Duration, Instant};
 
 use quorumscope_core::machine::kv::Operation;
 use quorumscope_core::types::{ClientId, RequestNumber, Time};
+use quorumscope_harness::cluster::{self, Cluster};
+use quorumscope_harness::http::{Connection, Reply, RequestError};
 use quorumscope_lab::check::linearizable::{self, History, Verdict};
 
 use super::ChaosRng;
-use crate::cluster::{self, Cluster};
-use crate::http::{Connection, Reply, RequestError};
 
 /// The timeout of one request.
 pub const TIMEOUT: Duration = Duration::from_secs(1);

@@ -9,12 +9,13 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::thread::sleep;
 use std::time::Duration;
 
+use quorumscope_harness::cluster::{self, Cluster};
+use quorumscope_harness::eventually;
+use quorumscope_harness::http::{Connection, Reply};
+
 use super::ChaosRng;
 use super::clients::TIMEOUT;
 use super::watcher::WatchEvent;
-use crate::cluster::{self, Cluster};
-use crate::eventually;
-use crate::http::{Connection, Reply};
 
 /// The number of counter clients.
 pub(super) const CLIENTS: u64 = 8;

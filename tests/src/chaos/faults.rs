@@ -5,12 +5,12 @@
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
+use quorumscope_harness::cluster::Cluster;
+use quorumscope_harness::{TIMEOUT, eventually, wait_until};
 use serde_json::{Value, json};
 
 use super::clients::UniqueWrites;
 use super::{ChaosRng, Report};
-use crate::cluster::Cluster;
-use crate::{TIMEOUT, eventually, wait_until};
 
 /// The number of restarts in a restart storm.
 const STORM_RESTARTS: usize = 6;

@@ -22,11 +22,11 @@ use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
+use quorumscope_harness::cluster::{Cluster, ClusterPlan};
 use quorumscope_lab::check::linearizable::Verdict;
 use rand_core::{Rng as _, SeedableRng as _};
 use rand_xoshiro::Xoshiro256PlusPlus;
 
-use crate::cluster::{Cluster, ClusterPlan};
 use clients::{Client, ClientStyle, Recorder, SessionKind, UniqueWrites};
 pub use faults::Fault;
 use faults::Nemesis;

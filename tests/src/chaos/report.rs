@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
 
+use quorumscope_harness::percentile;
 use serde_json::Value;
 
 use super::Fault;
-use crate::percentile;
 
 /// The statistics of a successful run.
 #[derive(Debug, Default)]

@@ -8,13 +8,13 @@ use std::net::{Ipv4Addr, TcpStream};
 use std::thread::sleep;
 use std::time::Duration;
 
+use quorumscope_harness::cluster::Cluster;
+use quorumscope_harness::http::format_request;
 use serde_json::Value;
 
 use super::ChaosRng;
 use super::clients::TIMEOUT;
 use super::counter::PREFIX;
-use crate::cluster::Cluster;
-use crate::http::format_request;
 
 /// The maximum number of events to read before disconnecting.
 const MAX_EVENTS: usize = 40;

@@ -1,6 +1,6 @@
 //! Checks that wasm generates the same faults from a seed as a native build.
 //!
-//! `tests/tests/all/parity.rs` replays all golden runs in the shipped package, but it generates their faults natively.
+//! `tests/all/parity.rs` replays all golden runs in the shipped package, but it generates their faults natively.
 
 use quorumscope_lab::scenario::profile::{Profile, SHORTEST_RUN, generate};
 use quorumscope_lab::scenario::{ProtocolName, Run};

@@ -18,6 +18,7 @@ mod control;
 pub mod draw;
 pub mod first_screen;
 pub mod glossary;
+pub mod icons;
 pub mod lessons;
 pub mod narration;
 mod outcome;

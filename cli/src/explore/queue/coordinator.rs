@@ -11,8 +11,9 @@ use tokio::time::{MissedTickBehavior, interval, timeout};
 use super::ledger::{ClaimOutcome, Ledger, MAX_CLAIMS};
 use super::{COORDINATOR_SUBJECT_PREFIX, CoordinatorResponse, JOB_SUBJECT_PREFIX, Job, Request, Server, encode};
 use crate::explore::search::{ENGINE, SearchPlan};
-use crate::explore::sweep::{SweepResult, progress_bar};
+use crate::explore::sweep::SweepResult;
 use crate::failure::Failure;
+use crate::parallel::progress_bar;
 use crate::runtime::block_on;
 
 /// How often the coordinator checks whether the queue has lost its jobs.

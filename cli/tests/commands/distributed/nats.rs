@@ -1,11 +1,12 @@
 //! Workers behind a real `nats-server`.
 
-use std::io::{BufRead as _, BufReader, Read, Write as _};
+use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::TcpStream;
-use std::process::{Child, Command, Output, Stdio};
-use std::sync::mpsc::{Receiver, channel};
-use std::thread;
+use std::process::Command;
 use std::time::Duration;
+
+use quorumscope_harness::command::binary;
+use quorumscope_harness::process::PipedProcess;
 
 use super::{BYZANTINE_SWEEP, FAULT_FREE_SWEEP, exit_code_and_report, lossy_text, quorumscope, split_words, test_dir};
 
@@ -14,58 +15,6 @@ const TIMEOUT: Duration = Duration::from_secs(300);
 
 /// The port argument that makes `nats-server` choose a free port.
 const ANY_PORT: &str = "-1";
-
-/// A process that is killed when the test ends.
-struct Process {
-    child: Child,
-    stdout: Receiver<String>,
-    stderr: Receiver<String>,
-}
-
-impl Process {
-    fn start(program: &str, arguments: &[&str]) -> std::io::Result<Self> {
-        fn spawn_line_reader(pipe: impl Read + Send + 'static) -> Receiver<String> {
-            let (sender, receiver) = channel();
-            thread::spawn(move || {
-                for line in BufReader::new(pipe).lines().map_while(Result::ok) {
-                    if sender.send(line).is_err() {
-                        return;
-                    }
-                }
-            });
-            receiver
-        }
-        let mut child = Command::new(program).args(arguments).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?;
-        Ok(Self {
-            stdout: spawn_line_reader(child.stdout.take().unwrap()),
-            stderr: spawn_line_reader(child.stderr.take().unwrap()),
-            child,
-        })
-    }
-
-    /// Waits until the process ends by itself.
-    fn wait_for_output(mut self) -> Output {
-        let read_to_end = |lines: &Receiver<String>| {
-            std::iter::from_fn(|| lines.recv_timeout(TIMEOUT).ok()).collect::<Vec<_>>().join("\n").into_bytes()
-        };
-        let stdout = read_to_end(&self.stdout);
-        let stderr = read_to_end(&self.stderr);
-        for _ in 0..TIMEOUT.as_millis() / 10 {
-            thread::sleep(Duration::from_millis(10));
-            if let Some(status) = self.child.try_wait().unwrap() {
-                return Output { status, stdout, stderr };
-            }
-        }
-        panic!("the process did not end");
-    }
-}
-
-impl Drop for Process {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-    }
-}
 
 /// A connection that speaks the NATS text protocol.
 struct RawClient(BufReader<TcpStream>);
@@ -94,37 +43,27 @@ impl RawClient {
     }
 }
 
-/// Waits for a line that contains `needle`, and returns the text after it.
-#[track_caller]
-fn wait_for_line(lines: &Receiver<String>, needle: &str) -> String {
-    loop {
-        if let Some((_, rest)) = lines.recv_timeout(TIMEOUT).expect(needle).split_once(needle) {
-            return rest.to_owned();
-        }
-    }
-}
-
 /// Starts a server and returns its address.
-fn start_server(port: &str, options: &[&str]) -> (Process, String) {
-    let arguments = [&["-a", "127.0.0.1", "-p", port], options].concat();
+fn start_server(port: &str, options: &[&str]) -> (PipedProcess, String) {
     // Debian installs it outside an ordinary user's PATH.
-    let server =
-        ["nats-server", "/usr/sbin/nats-server"].iter().find_map(|program| Process::start(program, &arguments).ok());
-    let server = server.expect("nats-server is installed; `./test all` installs it");
-    let address = wait_for_line(&server.stderr, "Listening for client connections on ");
-    wait_for_line(&server.stderr, "Server is ready");
+    let is_installed = |program: &&str| Command::new(program).arg("--version").output().is_ok();
+    let program = ["nats-server", "/usr/sbin/nats-server"].into_iter().find(is_installed);
+    let program = program.expect("nats-server is installed; `./test all` installs it");
+    let server = PipedProcess::start(Command::new(program).args(["-a", "127.0.0.1", "-p", port]).args(options));
+    let address = server.stderr.wait_for("Listening for client connections on ");
+    server.stderr.wait_for("Server is ready");
     (server, address)
 }
 
-fn start_jetstream_server(name: &str, port: &str) -> (Process, String) {
+fn start_jetstream_server(name: &str, port: &str) -> (PipedProcess, String) {
     start_server(port, &["-js", "-sd", &test_dir(name).display().to_string()])
 }
 
-fn start_quorumscope(command: &str) -> Process {
-    Process::start(env!("CARGO_BIN_EXE_quorumscope"), &split_words(command)).unwrap()
+fn start_quorumscope(command: &str) -> PipedProcess {
+    PipedProcess::start(Command::new(binary()).args(split_words(command)))
 }
 
-fn start_worker(address: &str) -> Process {
+fn start_worker(address: &str) -> PipedProcess {
     start_quorumscope(&format!("explore --worker --jobs 1 --nats {address}"))
 }
 
@@ -136,7 +75,7 @@ fn sweep_survives_killed_worker() {
     let sweep = format!("{BYZANTINE_SWEEP} --seeds 0..20 --keep-going --json");
     let coordinator = start_quorumscope(&format!("{sweep} --nats {address}"));
     let victim = start_worker(&address);
-    assert_eq!(wait_for_line(&victim.stdout, "running seeds "), "0..8");
+    assert_eq!(victim.stdout.wait_for("running seeds "), "0..8");
     drop(victim);
     let _workers = [start_worker(&address), start_worker(&address)];
     let (code, expected) = exit_code_and_report(&quorumscope(&split_words(&sweep)));
@@ -169,9 +108,9 @@ fn sweep_survives_server_data_loss() {
     let (first_server, address) = start_jetstream_server("nats-store-1", ANY_PORT);
     let sweep = format!("{FAULT_FREE_SWEEP} --seeds 0..20 --json");
     let coordinator = start_quorumscope(&format!("{sweep} --nats {address}"));
-    wait_for_line(&coordinator.stderr, "waiting for workers");
+    coordinator.stderr.wait_for("waiting for workers");
     let worker = start_worker(&address);
-    wait_for_line(&worker.stdout, "running seeds ");
+    worker.stdout.wait_for("running seeds ");
     drop(first_server);
     let _second_server = start_jetstream_server("nats-store-2", address.rsplit(':').next().unwrap());
     assert_eq!(
@@ -185,7 +124,7 @@ fn sweep_survives_server_data_loss() {
 fn worker_drops_orphaned_jobs_and_exits_when_idle() {
     let (_server, address) = start_jetstream_server("nats-orphans", ANY_PORT);
     let coordinator = start_quorumscope(&format!("{FAULT_FREE_SWEEP} --nats {address}"));
-    wait_for_line(&coordinator.stderr, "waiting for workers");
+    coordinator.stderr.wait_for("waiting for workers");
     drop(coordinator);
     let output = start_quorumscope(&format!("explore --worker --idle 1s --nats {address}")).wait_for_output();
     assert_eq!(output.status.code(), Some(0), "{}", lossy_text(&output.stderr));
@@ -206,7 +145,7 @@ fn worker_retries_rejected_queue_creation() {
     let worker = start_worker(&address);
     while !client.read_line_starting_with("{").contains("overlap") {}
     client.publish("$JS.API.STREAM.DELETE.X _INBOX.test", "");
-    wait_for_line(&worker.stdout, "waiting for jobs");
+    worker.stdout.wait_for("waiting for jobs");
 }
 
 /// The test speaks the NATS protocol directly, first as a worker and then as a coordinator with a different engine.
@@ -225,7 +164,7 @@ fn engine_mismatch_is_rejected_by_both_sides() {
     client.publish(&format!("{subject} answer"), &format!(r#"{{"claim":{job}}}"#));
     let response = client.read_line_starting_with("\"");
     assert_eq!(response, r#""other_engine""#);
-    wait_for_line(&coordinator.stderr, "rejected a worker with engine other");
+    coordinator.stderr.wait_for("rejected a worker with engine other");
     drop(coordinator);
 
     client.send("SUB quorumscope.explore.coordinators.other 3");

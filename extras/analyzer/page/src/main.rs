@@ -4,9 +4,6 @@
 //! `model` next for the state, `scene` for the geometry, and `parts` for the markup.
 
 mod app;
-#[path = "../../../../web/src/parts/icons.rs"]
-#[allow(dead_code, reason = "the laboratory uses the other icons")]
-mod icons;
 mod index;
 mod js;
 mod model;

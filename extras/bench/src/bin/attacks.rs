@@ -1,6 +1,6 @@
 //! Measures how quickly each Byzantine attack is detected, and its outcome.
 //!
-//! `cargo run --release -p quorumscope-bench --bin attacks -- [RUNS]` prints a table for each Byzantine fault-tolerant
+//! `cargo run --release --manifest-path extras/bench/Cargo.toml --bin attacks -- [RUNS]` prints a table for each Byzantine fault-tolerant
 //! protocol. Each run has its own seed, four nodes, two clients and link latencies of 1 to 15 ms, and lasts 20 virtual
 //! seconds. The leader starts one attack at 2 s. If the attack needs a leader change, the second replica attacks and
 //! the first is down from 3 s to 6 s. In the hybrid, such an attack needs a mode switch, so the leader also forges

@@ -1,6 +1,6 @@
 //! Measures failover time, and whether a partially connected follower disrupts a healthy cluster.
 //!
-//! `cargo run --release -p quorumscope-bench --bin elections -- [RUNS]` prints two lines. Each run has its own seed,
+//! `cargo run --release --manifest-path extras/bench/Cargo.toml --bin elections -- [RUNS]` prints two lines. Each run has its own seed,
 //! five nodes, link latencies of 5 to 15 ms, default settings and no message loss:
 //! * The leader crashes at a random time. The result is the virtual time until another node is leader.
 //! * All links of a follower are cut in one direction for five seconds, alternately inbound and outbound. The result is

@@ -3,7 +3,7 @@
 //! Each result is the median over samples. An *apply* sample is the mean over many commands, including decoding and
 //! building the response, as on a replica. The final state is used, so that the optimizer cannot remove any work.
 //!
-//! `cargo run --release -p quorumscope-bench --bin machines [-- SAMPLES]`
+//! `cargo run --release --manifest-path extras/bench/Cargo.toml --bin machines [-- SAMPLES]`
 
 use std::hint::black_box;
 use std::time::Instant;

@@ -4,7 +4,7 @@
 //! of live memory over a million commands. This is a separate program because counting slows every allocation. If a
 //! crate copies entries from its own log into the store, both copies count.
 //!
-//! `cargo run --release -p quorumscope-bench --features peers --bin memory`
+//! `cargo run --release --manifest-path extras/bench/Cargo.toml --features peers --bin memory`
 
 use std::alloc::System;
 

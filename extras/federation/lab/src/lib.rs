@@ -25,6 +25,8 @@
 //! assert_eq!(violation.invariant, Invariant::OneReader);
 //! ```
 
+// wasm-pack builds every test target, but the unit tests need the native interpreter. `tests/browser.rs` runs in wasm.
+#![cfg(not(all(test, target_family = "wasm")))]
 // Only tests may unwrap. Other code uses `expect` to state why the value is present.
 #![warn(clippy::unwrap_used)]
 

@@ -185,3 +185,10 @@ fn kit_finds_missing_rollback_and_sync() {
 fn kit_finds_expiry_that_ignores_transaction() {
     assert_kit_finds::<STALE_EXPIRY>("must see the transaction's earlier changes");
 }
+
+#[test]
+fn disk_guide_shows_only_compiled_code() {
+    let examples = concat!(include_str!("../../sqlite/examples/sqlite/archive.rs"), include_str!("redb.rs"));
+    let guide = include_str!("../../../../docs/how-to/keep-state-on-disk.md");
+    quorumscope_testing::guides::assert_blocks_come_from(examples, guide, "rust");
+}

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use futures_util::future::join_all;
-use tokio::time::sleep;
+use quorumscope_harness::asynchronous::wait_until;
 
 use super::{cluster_size, under_each_protocol};
 use crate::testing::TestCluster;
@@ -132,15 +132,6 @@ impl Drop for GatedCounter {
             self.gate.state.lock().unwrap().dropped_states += 1;
         }
     }
-}
-
-async fn wait_until(mut condition: impl AsyncFnMut() -> bool) {
-    let polling = async {
-        while !condition().await {
-            sleep(Duration::from_millis(10)).await;
-        }
-    };
-    tokio::time::timeout(Duration::from_secs(120), polling).await.expect("the condition comes true");
 }
 
 /// Starts a cluster in which every node has applied one command.

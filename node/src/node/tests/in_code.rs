@@ -3,6 +3,8 @@
 use std::net::TcpListener;
 use std::time::Duration;
 
+use quorumscope_harness::asynchronous::wait_until;
+
 use super::{Bank, cluster_size, deposit};
 use crate::runtime::hooks::NoHooks;
 use crate::{Authority, Config, Credentials, Member, Node, NodeId, ProtocolKind, Rejection, RequestError};
@@ -75,15 +77,6 @@ impl Deployment {
         }
         Node::start_on(Some(&self.listeners[index]), config, Bank::default, Box::new(NoHooks)).await.unwrap()
     }
-}
-
-async fn wait_until(condition: impl AsyncFn() -> bool) {
-    let polling = async {
-        while !condition().await {
-            tokio::time::sleep(Duration::from_millis(10)).await;
-        }
-    };
-    tokio::time::timeout(TIMEOUT, polling).await.expect("the condition was not reached");
 }
 
 /// No configuration has the new node's key. In the end every quorum needs that node, and it has restarted.

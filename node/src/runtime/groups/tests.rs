@@ -12,6 +12,7 @@ use quorumscope_core::protocol::{ApplyResult, Role};
 use quorumscope_core::snapshot::Snapshot;
 use quorumscope_core::storage::DiskImage;
 use quorumscope_core::types::{Digest, LogIndex};
+use quorumscope_harness::asynchronous::eventually;
 use tokio::sync::mpsc;
 
 use super::*;
@@ -142,7 +143,7 @@ impl Fixture {
     }
 
     async fn wait_for_leader(&self, id: GroupId) -> usize {
-        wait_until(async || {
+        eventually(async || {
             for node in self.nodes.keys() {
                 if self.read_replica(*node, id, |replica| replica.protocol().role()).await == Role::Leader {
                     return Some(*node);
@@ -155,7 +156,7 @@ impl Fixture {
 
     /// Retries a command on node 0 until it is applied. A leader change may cause it to be applied twice.
     async fn write(&self, id: GroupId, byte: u8) {
-        wait_until(async || self.nodes[&0].handles[&id].submit(Command::new(vec![byte].into())).await.ok()).await;
+        eventually(async || self.nodes[&0].handles[&id].submit(Command::new(vec![byte].into())).await.ok()).await;
     }
 
     async fn byte_log(&self, node: usize, id: GroupId) -> ByteLog {
@@ -163,7 +164,7 @@ impl Fixture {
     }
 
     async fn wait_for_bytes(&self, node: usize, id: GroupId, bytes: &[u8]) {
-        wait_until(async || {
+        eventually(async || {
             let mut byte_log = self.byte_log(node, id).await.bytes;
             byte_log.dedup();
             if byte_log == bytes { Some(()) } else { None }
@@ -172,23 +173,12 @@ impl Fixture {
     }
 
     async fn wait_for_compaction(&self, node: usize, id: GroupId) {
-        wait_until(async || {
+        eventually(async || {
             let base = self.read_replica(node, id, |replica| replica.protocol().log().base().index).await;
             if base > LogIndex(1) { Some(()) } else { None }
         })
         .await;
     }
-}
-
-async fn wait_until<T>(probe: impl AsyncFn() -> Option<T>) -> T {
-    // Poll for at least a minute.
-    for _ in 0..12_000 {
-        if let Some(value) = probe().await {
-            return value;
-        }
-        tokio::time::sleep(Duration::from_millis(5)).await;
-    }
-    panic!("timed out waiting for the condition");
 }
 
 #[tokio::test]
@@ -253,7 +243,7 @@ async fn follower_acknowledges_only_durable_entries() {
     let handle = fixture.nodes[&leader].handles[&slow_group].clone();
     tokio::spawn(async move { handle.submit(Command::new(vec![2].into())).await });
     let follower_handle = &fixture.nodes[&follower].handles[&slow_group];
-    wait_until(async || {
+    eventually(async || {
         follower_handle.observe().await.filter(|observation| observation.disk_wait > Duration::from_millis(50))
     })
     .await;

@@ -8,10 +8,10 @@ mod timeline;
 
 use quorumscope_analysis::{Analysis, LaneKind, LineId};
 use quorumscope_core::types::Term;
+use quorumscope_figure::icons::Icon;
 use yew::prelude::*;
 
 use crate::app::Message;
-use crate::icons::{Icon, glyph};
 use crate::model::{Action, Model, Notice, View};
 use crate::{js, words};
 
@@ -178,4 +178,9 @@ fn quoted_lines(analysis: &Analysis, lines: &[LineId]) -> Html {
         Some(html! { <><cite>{ format!("{file}:{}", line.number) }</cite>{ &line.text }</> })
     };
     html! { if !lines.is_empty() { <ul class="quotes">{ capped_list_items(lines.iter().map(|id| quote(id).unwrap_or_default())) }</ul> } }
+}
+
+/// Draws an icon. The enclosing control has the label.
+fn glyph(icon: Icon) -> Html {
+    html! { <svg class="icon" viewBox="0 0 16 16" aria-hidden="true"><path d={icon.path()} /></svg> }
 }

@@ -1,11 +1,12 @@
 //! The frame around the picture: the ruler, the cursor, the zoom controls and pointer handling.
 
+use quorumscope_figure::icons::Icon;
 use web_sys::Element;
 use yew::prelude::*;
 
+use super::glyph;
 use super::shapes::{self, px};
 use super::{Dispatch, dispatcher};
-use crate::icons::{Icon, glyph};
 use crate::model::{Action, Surface, View};
 use crate::scene::Scene;
 use crate::{js, words};

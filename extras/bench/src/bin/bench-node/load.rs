@@ -13,9 +13,9 @@ use std::time::{Duration, Instant};
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use bytes::Bytes;
-use quorumscope_tests::TIMEOUT;
-use quorumscope_tests::cluster::Cluster;
-use quorumscope_tests::http::{format_request, parse_response};
+use quorumscope_harness::TIMEOUT;
+use quorumscope_harness::cluster::Cluster;
+use quorumscope_harness::http::{format_request, parse_response};
 use sha2::{Digest as _, Sha256};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;

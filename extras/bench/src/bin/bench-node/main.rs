@@ -18,8 +18,8 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use clap::{Parser, ValueEnum};
-use quorumscope_tests::cluster::{Cluster, ClusterPlan};
-use quorumscope_tests::process::Sandbox;
+use quorumscope_harness::cluster::{Cluster, ClusterPlan};
+use quorumscope_harness::process::Sandbox;
 
 use load::{Limit, LoadGenerator, Operation, Target, VALUE_BYTES};
 use report::{MemoryUsage, Sample, Samples};

@@ -8,8 +8,8 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use quorumscope_bench::median;
-use quorumscope_tests::cluster::{Cluster, ClusterPlan};
-use quorumscope_tests::{TIMEOUT, percentile};
+use quorumscope_harness::cluster::{Cluster, ClusterPlan};
+use quorumscope_harness::{TIMEOUT, percentile};
 
 use crate::load::{Limit, LoadGenerator, Operation, Target};
 use crate::system::processor_seconds;

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use quorumscope_bench::median;
-use quorumscope_tests::percentile;
+use quorumscope_harness::percentile;
 
 use crate::Options;
 use crate::load::{LoadResult, Operation, VALUE_BYTES};

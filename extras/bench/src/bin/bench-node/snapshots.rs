@@ -7,8 +7,8 @@ use std::fs;
 use std::time::Duration;
 
 use quorumscope_core::rng::Rng;
-use quorumscope_tests::cluster::Cluster;
-use quorumscope_tests::{TIMEOUT, eventually};
+use quorumscope_harness::cluster::Cluster;
+use quorumscope_harness::{TIMEOUT, eventually};
 
 use crate::load::{Limit, LoadGenerator, Operation, Target};
 use crate::{Options, report};

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use quorumscope_bench::median;
 use quorumscope_bench::plot::{self, Panel, Point, Series};
-use quorumscope_tests::cluster::Cluster;
+use quorumscope_harness::cluster::Cluster;
 
 use crate::load::{Limit, LoadGenerator, Operation, Target};
 use crate::{Options, report};

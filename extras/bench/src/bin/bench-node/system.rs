@@ -10,10 +10,10 @@ use std::path::Path;
 use std::process::Command;
 
 use clap::ValueEnum;
-use quorumscope_tests::cluster::{Cluster, ClusterPlan, node_number};
-use quorumscope_tests::http::{Connection, sum_metric};
-use quorumscope_tests::process::{Process, Sandbox};
-use quorumscope_tests::{TIMEOUT, eventually};
+use quorumscope_harness::cluster::{Cluster, ClusterPlan, node_number};
+use quorumscope_harness::http::{Connection, sum_metric};
+use quorumscope_harness::process::{Process, Sandbox};
+use quorumscope_harness::{TIMEOUT, eventually};
 use rustix::process::{Resource, getrlimit, setrlimit};
 use serde_json::Value;
 

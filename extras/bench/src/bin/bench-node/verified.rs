@@ -9,10 +9,10 @@
 use std::time::{Duration, Instant};
 
 use quorumscope_bench::median;
+use quorumscope_harness::TIMEOUT;
+use quorumscope_harness::cluster::Cluster;
 use quorumscope_server::api::client::Client;
 use quorumscope_server::config::ClientConfig;
-use quorumscope_tests::TIMEOUT;
-use quorumscope_tests::cluster::Cluster;
 use tokio::task::JoinSet;
 
 use crate::load::{STRIDE, VALUE_BYTES};

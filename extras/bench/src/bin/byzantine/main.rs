@@ -1,10 +1,10 @@
 //! Benchmarks PBFT, HotStuff and the hybrid.
 //!
 //! ```text
-//! cargo run --release -p quorumscope-bench --bin byzantine -- throughput
-//! cargo run --release -p quorumscope-bench --bin byzantine -- messages --picture docs/images/byzantine-messages.svg
-//! cargo run --release -p quorumscope-bench --bin byzantine -- beside
-//! cargo run --release -p quorumscope-bench --features malachite --bin byzantine -- peers
+//! cargo run --release --manifest-path extras/bench/Cargo.toml --bin byzantine -- throughput
+//! cargo run --release --manifest-path extras/bench/Cargo.toml --bin byzantine -- messages --picture docs/images/byzantine-messages.svg
+//! cargo run --release --manifest-path extras/bench/Cargo.toml --bin byzantine -- beside
+//! cargo run --release --manifest-path extras/bench/Cargo.toml --features malachite --bin byzantine -- peers
 //! ```
 //!
 //! `throughput` runs four replicas and their clients in one thread, with 16-byte commands and Ed25519. The clients'

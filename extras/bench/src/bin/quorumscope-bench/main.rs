@@ -4,7 +4,7 @@
 //! the loop and each contender's settings. The program `memory` measures memory with a counting allocator.
 //!
 //! `cargo xtask bench-peers [peers|nodes|native --help]`, or without `protoc` and without `sailing`
-//! `cargo run --profile native-bench -p quorumscope-bench --features peers`
+//! `cargo run --profile peers --manifest-path extras/bench/Cargo.toml --features peers`
 
 mod nodes;
 mod peers;

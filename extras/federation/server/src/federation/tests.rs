@@ -11,13 +11,13 @@ use quorumscope_federation::detector::Probe;
 use quorumscope_federation::node::{Group, GroupRequest, Message};
 use quorumscope_federation::process::{Input, Packet};
 use quorumscope_federation::types::{decode, encode};
-
+use quorumscope_harness::asynchronous::wait_until;
 use quorumscope_node::runtime::packet::{self, take_packet};
-
-use super::*;
 use quorumscope_node::setup::config::Capacity;
 use quorumscope_node::setup::keys::{self, ClusterPlan};
 use quorumscope_server::{DiskFaults, StoreError};
+
+use super::*;
 
 const VOTER: NodeId = NodeId(1);
 const MEMBER: NodeId = NodeId(2);
@@ -27,7 +27,6 @@ const LEAVING_NODE: NodeId = NodeId(4);
 const FORGED_TERM: Term = Term(1_000);
 
 /// A test waits for up to a minute for a condition.
-const MAX_POLLS: u32 = 6_000;
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 const PING: Packet = Packet::Node(Message::Probe(Probe::Ping { origin: None }));
@@ -98,13 +97,7 @@ impl Fixture {
     }
 
     async fn wait_for(&self, condition: fn(&mut LocalNode<'_>) -> bool) {
-        for _ in 0..MAX_POLLS {
-            if self.on_event_loop(condition).await {
-                return;
-            }
-            sleep_one_poll_interval().await;
-        }
-        panic!("timed out waiting for the condition");
+        wait_until(async || self.on_event_loop(condition).await).await;
     }
 
     async fn commit(&self, group: GroupId, command: Bytes) {

@@ -2,15 +2,16 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
-use tracing::level_filters::LevelFilter;
-
-use super::{Cluster, TestResponse, bearer, poll_until, send, wait_until};
-use crate::api::{MAX_KEY_BYTES, MAX_VALUE_BYTES};
-use crate::telemetry::file_subscriber;
+use quorumscope_harness::asynchronous::{eventually, wait_until};
 use quorumscope_node::os::clock::unix_now_us;
 use quorumscope_node::setup::config::{ProtocolKind, Signer};
 use quorumscope_node::setup::keys::SecretKey;
 use quorumscope_node::setup::token::{Capability, Operation};
+use tracing::level_filters::LevelFilter;
+
+use super::{Cluster, TestResponse, bearer, send};
+use crate::api::{MAX_KEY_BYTES, MAX_VALUE_BYTES};
+use crate::telemetry::file_subscriber;
 
 /// Invalid tokens and bad requests change no state and leave no secrets in the log output.
 #[tokio::test]
@@ -106,7 +107,7 @@ async fn cached_token_still_expires() {
     let cluster = Cluster::start_raft(1).await;
     let read_status =
         async |token: &str| send(cluster.url(0), "GET /kv/x?consistency=stale", &[bearer(token)], "").await.status;
-    let token = poll_until(async || {
+    let token = eventually(async || {
         let expires_s = unix_now_us() / 1_000_000 + 1;
         let token = cluster.sign(&Capability { expires_s, ..cluster.capability(&[Operation::Get], "") });
         (read_status(&token).await == 404).then_some(token)

@@ -2,9 +2,11 @@
 
 use std::time::Duration;
 
-use super::fixture::{Nodes, ordinary};
-use super::{poll_until, wait_until};
+use quorumscope_harness::asynchronous::{eventually, wait_until};
 use quorumscope_node::setup::config::ProtocolKind;
+
+use super::Nodes;
+use super::fixture::ordinary;
 
 /// Each read is one batch, and 128 batches make a checkpoint.
 const READS_PER_CHECKPOINT: usize = 130;
@@ -31,7 +33,7 @@ async fn reads_do_not_rewrite_state_and_restart_replays_them() {
     }
 
     read_past_checkpoint(&nodes).await;
-    let stored_index = poll_until(async || Some(snapshot_index(&nodes).await).filter(|index| *index > 0)).await;
+    let stored_index = eventually(async || Some(snapshot_index(&nodes).await).filter(|index| *index > 0)).await;
     read_past_checkpoint(&nodes).await;
     read_past_checkpoint(&nodes).await;
     assert_eq!(snapshot_index(&nodes).await, stored_index);

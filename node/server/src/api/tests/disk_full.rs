@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
+use quorumscope_harness::asynchronous::eventually;
 use quorumscope_node::setup::config::ProtocolKind;
 
-use super::fixture::{Nodes, ordinary};
-use super::poll_until;
+use super::Nodes;
+use super::fixture::ordinary;
 
 #[tokio::test]
 async fn full_byzantine_replica_checkpoints_without_clients() {
@@ -24,7 +25,7 @@ async fn full_byzantine_replica_checkpoints_without_clients() {
     assert_eq!(nodes.request(0, "PUT /kv/x", "2").await.problem(), (503, "disk-full"));
 
     nodes.wait_for_text(0, "GET /metrics", "consensus_disk_full 1\n").await;
-    poll_until(async || {
+    eventually(async || {
         (!nodes.request(0, "GET /metrics", "").await.text.contains("consensus_snapshot_index 0\n")).then_some(())
     })
     .await;

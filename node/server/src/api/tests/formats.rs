@@ -4,16 +4,18 @@
 
 use std::fs;
 
-use super::common::formats::fixture_path;
-use super::common::generate_single_node;
-use super::{Cluster, ProtocolKind, wait_until};
-use crate::{Daemon, NEWEST_FORMAT, OLDEST_FORMAT};
+use quorumscope_harness::asynchronous::wait_until;
 use quorumscope_node::setup::backup::{self, BackupError};
 use quorumscope_node::setup::keys::ClusterPlan;
 
+use super::{Cluster, ProtocolKind};
+use crate::api::testing::formats::fixture_path;
+use crate::api::testing::generate_single_node;
+use crate::{Daemon, NEWEST_FORMAT, OLDEST_FORMAT};
+
 #[test]
 fn older_backup_is_rejected_before_formatting() {
-    let (config, _dir) = generate_single_node(ClusterPlan::default());
+    let (config, _dir) = generate_single_node::<Daemon>(ClusterPlan::default());
     let saved = fs::read(fixture_path("backup-1")).unwrap();
     assert_eq!(backup::name(&saved), Err(BackupError::Version(1)));
     let error = Daemon::restore(&config, &saved).unwrap_err().to_string();

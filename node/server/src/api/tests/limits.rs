@@ -3,11 +3,12 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use quorumscope_harness::asynchronous::{TIMEOUT, eventually, wait_until};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpSocket, TcpStream};
 use tokio::time::timeout;
 
-use super::{Cluster, Connection, Limits, TIMEOUT, bearer, poll_until, send, send_on, wait_until};
+use super::{Cluster, Connection, Limits, bearer, send, send_on};
 use crate::api::MAX_VALUE_BYTES;
 
 async fn connect_and_send(address: SocketAddr, text: &str) -> TcpStream {
@@ -105,7 +106,7 @@ async fn stalled_uploads_block_only_large_bodies() {
         format!("PUT /kv/x HTTP/1.1\r\nAuthorization: Bearer {}\r\nContent-Length: 99999\r\n\r\n", cluster.admin);
     let upload = connect_and_send(address, &(head + &"v".repeat(12_000))).await;
     let read = async || send(&url, "GET /kv/large", &token, "").await;
-    let rejected = poll_until(async || Some(read().await).filter(|response| response.status == 429)).await;
+    let rejected = eventually(async || Some(read().await).filter(|response| response.status == 429)).await;
     assert_eq!(rejected.headers["retry-after"], "1");
     assert_eq!(send(&url, "PUT /kv/y", &token, "v".repeat(60_000)).await.status, 429);
     assert_eq!(send(&url, "PUT /kv/y", &token, "small").await.status, 200);

@@ -2,7 +2,6 @@
 
 mod attempts;
 mod checkpoints;
-mod common;
 mod disk_full;
 mod formats;
 mod limits;
@@ -26,27 +25,51 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use quorumscope_core::types::Incarnation;
-use tempfile::TempDir;
-use tokio::net::TcpSocket;
-
-use super::client::{Client, Connection};
-use super::{Context, Limits, service};
-use crate::ClusterKind;
-use crate::daemon::Daemon;
-use common::{TIMEOUT, TestResponse, bearer, fixture, free_base_port, poll_until, send, send_on, wait_until};
+use quorumscope_harness::asynchronous::{TIMEOUT, eventually, wait_until};
 use quorumscope_node::net::peers::Peers;
 use quorumscope_node::setup::config::{ClientConfig, NodeConfig, ProtocolKind};
 use quorumscope_node::setup::keys::{self, ClusterPlan, SecretKey};
 use quorumscope_node::setup::token::{Capability, Operation};
 use quorumscope_node::storage::disk::Disk;
+use tempfile::TempDir;
+use tokio::net::TcpSocket;
 
-/// The first of the 4,000 ports of these tests.
-const FIRST_PORT: u16 = 12_000;
+use super::client::{Client, Connection};
+use super::testing::{TestDaemon, TestResponse, bearer, fixture, free_base_port, send, send_on};
+use super::{Context, Limits, service};
+use crate::daemon::Daemon;
+use crate::{ClusterKind, NodeError};
 
-type TestDaemon = Daemon;
+/// The tests that apply to several kinds of cluster.
+mod common {
+    crate::common_api_tests!(crate::Daemon);
+}
 
-fn is_served(plan: &ClusterPlan) -> bool {
-    matches!(plan.kind(), ClusterKind::KeyValue(_))
+type Nodes = fixture::Nodes<Daemon>;
+
+impl TestDaemon for Daemon {
+    const FIRST_PORT: u16 = 12_000;
+    const CRATE_DIR: &str = env!("CARGO_MANIFEST_DIR");
+
+    fn serves(plan: &ClusterPlan) -> bool {
+        matches!(plan.kind(), ClusterKind::KeyValue(_))
+    }
+
+    fn init(config: &NodeConfig) -> Result<(), NodeError> {
+        Self::init(config)
+    }
+
+    fn restore(config: &NodeConfig, backup: &[u8]) -> Result<(), NodeError> {
+        Self::restore(config, backup)
+    }
+
+    async fn start(config: NodeConfig) -> Result<Self, NodeError> {
+        Self::start(config).await
+    }
+
+    async fn stop(self) {
+        self.stop().await;
+    }
 }
 
 struct Cluster {
@@ -70,7 +93,7 @@ impl Cluster {
         let dir = TempDir::new().unwrap();
         let files = keys::generate(
             dir.path(),
-            &ClusterPlan { nodes, protocol, port: free_base_port(), ..ClusterPlan::default() },
+            &ClusterPlan { nodes, protocol, port: free_base_port::<Daemon>(), ..ClusterPlan::default() },
         );
         let admin = std::fs::read_to_string(dir.path().join("admin.token")).unwrap().trim().to_owned();
         let mut cluster = Self { daemons: Vec::new(), configs: Vec::new(), admin, dir };
@@ -113,7 +136,7 @@ impl Cluster {
     async fn wait_for_leader(&self) -> usize {
         let mut client = self.client();
         client.set("ready", "", None).await.unwrap();
-        poll_until(async || {
+        eventually(async || {
             for node in 0..self.daemons.len() {
                 if client.status_of(self.url(node)).await.is_ok_and(|status| status["role"] == "leader") {
                     return Some(node);

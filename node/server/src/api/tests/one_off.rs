@@ -5,15 +5,16 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use quorumscope_core::machine::session::{OneOff, Payload};
 use quorumscope_core::types::{TimeDelta, WallTime};
+use quorumscope_harness::asynchronous::{TIMEOUT, wait_until};
 use quorumscope_node::os::clock::unix_now_us;
 use quorumscope_node::runtime::handle::Command;
 use quorumscope_node::setup::config::ProtocolKind::{HotStuff, Hybrid, Paxos, Pbft, Raft};
 
-use super::common::one_off::{LONG_LIFETIME_MS, open_one_off_session, put_in_session};
-use super::fixture::{Nodes, ordinary};
-use super::{TIMEOUT, wait_until};
+use super::Nodes;
+use super::fixture::ordinary;
 use crate::Handle;
 use crate::api::client::{ClientError, Condition};
+use crate::api::testing::one_off::{LONG_LIFETIME_MS, open_one_off_session, put_in_session};
 
 fn first_node(nodes: &Nodes) -> &Handle {
     nodes.running[0].as_ref().unwrap().node()

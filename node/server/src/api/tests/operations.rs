@@ -3,15 +3,16 @@
 use std::time::Duration;
 
 use quorumscope_core::protocol::ReadConsistency;
+use quorumscope_harness::asynchronous::{TIMEOUT, eventually, wait_until};
+use quorumscope_node::setup::config::ProtocolKind;
+use quorumscope_node::setup::token::Operation;
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 
-use super::common::reader::EventStreamReader;
-use super::{Client, ClientConfig, Cluster, TIMEOUT, bearer, poll_until, send, wait_until};
+use super::{Client, ClientConfig, Cluster, bearer, send};
+use crate::api::testing::reader::EventStreamReader;
 use crate::api::{MAX_KEY_BYTES, MAX_VALUE_BYTES};
-use quorumscope_node::setup::config::ProtocolKind;
-use quorumscope_node::setup::token::Operation;
 
 #[tokio::test]
 async fn key_operations_work_over_tls() {
@@ -35,7 +36,7 @@ async fn key_operations_work_over_tls() {
 
     // A key expires once log time has passed its TTL.
     client.set("brief", "1", Some(Duration::from_millis(1))).await.unwrap();
-    poll_until(async || {
+    eventually(async || {
         client.set("moves log time", "", None).await.unwrap();
         client.get("brief", ReadConsistency::Index).await.unwrap().is_none().then_some(())
     })
@@ -143,12 +144,12 @@ async fn health_tracks_admin_operations_and_faults() {
     let mut client = cluster.client();
     let wait_for_health = async |cluster: &Cluster, check: &str, status: &str| {
         let has_status = |response: &super::TestResponse| response.json["checks"][check]["status"] == status;
-        poll_until(async || Some(cluster.request(0, "GET /health", "").await).filter(has_status)).await
+        eventually(async || Some(cluster.request(0, "GET /health", "").await).filter(has_status)).await
     };
 
     // After a leadership transfer, followers redirect to the new leader.
     assert_eq!(client.post("/raft/transfer", &json!({ "to": "n1" })).await.unwrap()["leader"], "n1");
-    let redirect = poll_until(async || {
+    let redirect = eventually(async || {
         Some(cluster.request(1, "PUT /kv/x?ttl_ms=9", "").await).filter(|response| response.status == 307)
     })
     .await;

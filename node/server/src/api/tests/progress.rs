@@ -4,12 +4,12 @@
 
 use futures_util::future::join_all;
 use quorumscope_core::types::NodeId;
+use quorumscope_harness::asynchronous::eventually;
 use quorumscope_node::setup::keys::ClusterPlan;
 
-use super::common::progress::{DISK_HANGS, plan_per_protocol};
-use super::fixture::Nodes;
-use super::poll_until;
+use super::Nodes;
 use crate::VoterChange;
+use crate::api::testing::progress::{DISK_HANGS, plan_per_protocol};
 
 /// The replica's links stay open and it keeps its view, so it still knows a leader.
 #[tokio::test]
@@ -48,7 +48,7 @@ async fn removal_does_not_count_stalled_voter() {
 
         let stalled_name = nodes.configs[stalled].node.id.to_string();
         let mut healthy_nodes = (0..3).filter(|node| *node != stalled).cycle();
-        poll_until(async || {
+        eventually(async || {
             let response = nodes.request(healthy_nodes.next()?, "POST /raft/members", &body).await;
             assert_ne!(response.status, 200);
             let names_voter = response.json["detail"].as_str()?.contains(&stalled_name);

@@ -3,10 +3,11 @@
 use std::time::Duration;
 
 use quorumscope_core::protocol::ReadConsistency;
+use quorumscope_harness::asynchronous::{eventually, wait_until};
 use quorumscope_node::setup::config::{ClientConfig, NodeConfig, ProtocolKind};
 
-use super::fixture::{Nodes, ordinary};
-use super::{poll_until, wait_until};
+use super::Nodes;
+use super::fixture::ordinary;
 use crate::api::client::{Client, ClientError};
 
 /// A Byzantine replica accepts the read and returns 504 if no quorum orders it. The client must not describe that as a
@@ -20,7 +21,7 @@ async fn timed_out_read_is_reported_as_unavailable() {
     let token_file = Some(nodes.configs[0].node.data.join("../../admin.token"));
     let config = ClientConfig { endpoints: vec![nodes.url(0).into()], token_file, ..ClientConfig::default() };
     let mut client = Client::new(&config, Duration::from_millis(300)).unwrap();
-    poll_until(async || match client.get("x", ReadConsistency::Index).await {
+    eventually(async || match client.get("x", ReadConsistency::Index).await {
         Err(ClientError::Unavailable(reason)) => {
             assert!(!reason.contains("may still"), "{reason}");
             reason.contains("timed out waiting for a quorum").then_some(())

@@ -3,11 +3,12 @@
 use std::os::unix::fs::FileExt as _;
 
 use quorumscope_core::types::NodeId;
+use quorumscope_node::setup::backup;
 
 use super::*;
 use crate::NodeError;
 use crate::StoreError;
-use quorumscope_node::setup::backup;
+use crate::daemon::Daemon;
 
 const MARKER_VALUE: &str = "a value that the test finds on the disk";
 
@@ -18,7 +19,7 @@ async fn corrupt_log_is_repaired_from_peer() {
     let mut client = cluster.client();
     let wait_for_key = async |cluster: &Cluster, key: &str| {
         let line = format!("GET /kv/{key}?consistency=stale");
-        poll_until(async || {
+        eventually(async || {
             Some(cluster.request(corrupt_node, &line, "").await).filter(|response| response.status == 200)
         })
         .await
@@ -68,7 +69,7 @@ async fn retired_survivor_bootstraps_new_cluster() {
     let dir = TempDir::new().unwrap();
     let plan = ClusterPlan {
         nodes: 1,
-        port: free_base_port(),
+        port: free_base_port::<Daemon>(),
         backup: backup::name(&retired.backup).ok(),
         ..ClusterPlan::default()
     };
@@ -78,7 +79,7 @@ async fn retired_survivor_bootstraps_new_cluster() {
 
     Daemon::restore(&new_config, &retired.backup).unwrap();
     let daemon = Daemon::start(new_config).await.unwrap();
-    let read = poll_until(async || {
+    let read = eventually(async || {
         daemon.node().read("x".into(), quorumscope_core::protocol::ReadConsistency::Index).await.ok()
     })
     .await;
@@ -97,7 +98,7 @@ async fn large_values_do_not_accumulate() {
             cluster.request(0, "PUT /kv/x", &value).await;
         }
         let node = cluster.daemons[0].as_ref().unwrap().node();
-        poll_until(async || node.observe().await.filter(|observation| observation.snapshot_index.0 > 0)).await;
+        eventually(async || node.observe().await.filter(|observation| observation.snapshot_index.0 > 0)).await;
 
         let session = cluster.request(0, "POST /sessions", "").await.json["session"].as_str().unwrap().to_owned();
         for number in 2..12 {

@@ -12,13 +12,14 @@ use quorumscope_core::protocol::ReadConsistency;
 use quorumscope_core::protocols::pbft;
 use quorumscope_core::replica::epoch::{self, Envelope as _};
 use quorumscope_core::types::{NodeId, RequestNumber};
+use quorumscope_node::runtime::byzantine::Notice;
+use quorumscope_node::runtime::packet::Packet;
+use quorumscope_node::setup::backup::{self, TrustAnchor};
 use serde_json::json;
 
 use super::*;
 use crate::VoterChange;
-use quorumscope_node::runtime::byzantine::Notice;
-use quorumscope_node::runtime::packet::Packet;
-use quorumscope_node::setup::backup::{self, TrustAnchor};
+use crate::daemon::Daemon;
 
 /// Shortens the election timeout. These tests wait for dead leaders to be replaced and tolerate spurious elections.
 fn shorten_timeouts(config: &mut NodeConfig) {
@@ -37,7 +38,7 @@ impl Cluster {
         let plan = ClusterPlan {
             nodes,
             protocol,
-            port: free_base_port(),
+            port: free_base_port::<Daemon>(),
             backup: backup::name(file).ok(),
             ..ClusterPlan::default()
         };
@@ -195,7 +196,7 @@ async fn restored_paxos_cluster_replaces_dead_node() {
     for (action, node, list, length) in
         [("add", 4, "learners", 1), ("promote", 4, "voters", 4), ("remove", 3, "voters", 3)]
     {
-        poll_until(async || {
+        eventually(async || {
             drop(new_cluster.client().post("/raft/members", &json!({ action: [format!("n{node}")] })).await);
             let status = new_cluster.client().status_of(new_cluster.url(3)).await.ok()?;
             (status[list].as_array()?.len() == length).then_some(())
@@ -213,7 +214,7 @@ async fn voter_change_requires_operator_signature() {
     let mut cluster = Cluster::start(4, ProtocolKind::Pbft, shorten_timeouts).await;
     let change_status = async |cluster: &Cluster, body: &str| {
         let is_final = |response: &TestResponse| response.status != 503;
-        poll_until(async || Some(cluster.request(0, "POST /raft/members", body).await).filter(is_final)).await.status
+        eventually(async || Some(cluster.request(0, "POST /raft/members", body).await).filter(is_final)).await.status
     };
 
     // Unsigned, wrongly signed and invalid changes are rejected.
@@ -262,7 +263,7 @@ async fn voter_change_requires_operator_signature() {
     // A replica responds to a peer in an older epoch, which proves that it has read the preceding request.
     let stale_epoch_message =
         Packet::Message(1, pbft::Message::epoch_control(epoch::Message::Here { epoch: 0 })).encode();
-    poll_until(async || {
+    eventually(async || {
         for packet in [&request, &stale_epoch_message] {
             removed_node.send(NodeId(1), packet.clone());
         }

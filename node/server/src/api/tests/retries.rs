@@ -4,9 +4,9 @@ use futures_util::future::join_all;
 use hyper::Method;
 use serde_json::json;
 
-use super::common::retries::{CLIENT_TIMEOUT, FakeNode, PROBES, READINESS_PROBE, ResponseScript};
 use super::{Client, ClientConfig};
 use crate::api::client::ClientError;
+use crate::api::testing::retries::{CLIENT_TIMEOUT, FakeNode, PROBES, READINESS_PROBE, ResponseScript};
 
 /// The client treats a request as late after one second.
 const LATE_DELAY_MS: u64 = 1_500;

@@ -2,16 +2,16 @@
 
 use quorumscope_core::machine::kv::{Condition, Cursor, ListRequest, Update, WatchError, WriteResult};
 use quorumscope_core::protocol::ReadConsistency;
-
-use super::common::{generate_single_node, init_with_format};
-use super::poll_until;
-use crate::{Daemon, Handle, NEWEST_FORMAT, OLDEST_FORMAT};
+use quorumscope_harness::asynchronous::eventually;
 use quorumscope_node::setup::backup;
 use quorumscope_node::setup::config::ProtocolKind;
 use quorumscope_node::setup::keys::ClusterPlan;
 
+use crate::api::testing::{generate_single_node, init_with_format};
+use crate::{Daemon, Handle, NEWEST_FORMAT, OLDEST_FORMAT};
+
 async fn write_and_get_revision(node: &Handle, update: Update) -> u64 {
-    let updated = poll_until(async || node.update(update.clone(), None).await.ok()).await;
+    let updated = eventually(async || node.update(update.clone(), None).await.ok()).await;
     let WriteResult::Done { revision, .. } = updated.written else { panic!("{updated:?}") };
     revision
 }
@@ -20,8 +20,8 @@ async fn write_and_get_revision(node: &Handle, update: Update) -> u64 {
 #[tokio::test]
 async fn conditional_write_and_watch_span_format_upgrade() {
     for protocol in [ProtocolKind::Raft, ProtocolKind::Pbft] {
-        let (config, _dir) = generate_single_node(ClusterPlan { protocol, ..ClusterPlan::default() });
-        init_with_format(&config, OLDEST_FORMAT);
+        let (config, _dir) = generate_single_node::<Daemon>(ClusterPlan { protocol, ..ClusterPlan::default() });
+        init_with_format::<Daemon>(&config, OLDEST_FORMAT);
         let daemon = Daemon::start(config).await.unwrap();
         let node = daemon.node();
         let first_revision = write_and_get_revision(node, Update::set("x", "old")).await;
@@ -42,15 +42,17 @@ async fn conditional_write_and_watch_span_format_upgrade() {
 
 #[tokio::test]
 async fn revisions_increase_across_repeated_restores() {
-    let (config, _dir) = generate_single_node(ClusterPlan::default());
+    let (config, _dir) = generate_single_node::<Daemon>(ClusterPlan::default());
     Daemon::init(&config).unwrap();
     let daemon = Daemon::start(config).await.unwrap();
     let backed_up_revision = write_and_get_revision(daemon.node(), Update::set("x", "1")).await;
     let backup_file = backup::encode(ProtocolKind::Raft, &daemon.node().backup().await.unwrap());
     let mut highest_revision = write_and_get_revision(daemon.node(), Update::set("x", "2")).await;
     for _ in 0..2 {
-        let (config, _dir) =
-            generate_single_node(ClusterPlan { backup: backup::name(&backup_file).ok(), ..ClusterPlan::default() });
+        let (config, _dir) = generate_single_node::<Daemon>(ClusterPlan {
+            backup: backup::name(&backup_file).ok(),
+            ..ClusterPlan::default()
+        });
         Daemon::restore(&config, &backup_file).unwrap();
         let daemon = Daemon::start(config).await.unwrap();
         let revision =

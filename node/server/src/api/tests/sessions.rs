@@ -2,10 +2,12 @@
 
 use futures_util::{StreamExt as _, stream};
 use quorumscope_core::machine::session::MAX_RESULTS;
-
-use super::fixture::{Nodes, ordinary};
-use super::{bearer, poll_until, send};
+use quorumscope_harness::asynchronous::eventually;
 use quorumscope_node::setup::config::ProtocolKind;
+
+use super::Nodes;
+use super::fixture::ordinary;
+use super::{bearer, send};
 
 #[tokio::test]
 #[ignore = "slow without optimisation"]
@@ -21,7 +23,7 @@ async fn full_session_accepts_retry_after_acknowledgement() {
                 ("request-number", number.to_string()),
                 ("acknowledged", acknowledged.to_string()),
             ];
-            poll_until(async || {
+            eventually(async || {
                 let response = send(nodes.url(0), "PUT /kv/x", &headers, "1").await;
                 (response.status < 500 && response.problem() != (429, "overloaded")).then_some(response)
             })

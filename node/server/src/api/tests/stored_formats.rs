@@ -1,4 +1,4 @@
-//! Opens the committed data directory and backup of each protocol. `common::stored_formats` explains the fixtures.
+//! Opens the committed data directory and backup of each protocol. `testing::stored_formats` explains the fixtures.
 
 use std::fmt::Debug;
 
@@ -11,32 +11,33 @@ use quorumscope_node::setup::config::{NodeConfig, ProtocolKind};
 use quorumscope_node::storage::disk::{DiskStore, StorableState};
 use quorumscope_node::storage::store::Store as _;
 
-use super::common::stored_formats::{FORMAT_CHANGED, check_stored_format, describe_state};
 use super::fixture::ordinary;
+use crate::api::testing::stored_formats::{FORMAT_CHANGED, check_stored_format, describe_state};
+use crate::daemon::Daemon;
 
 #[tokio::test]
 async fn raft_reads_its_files() {
-    check_stored_format("raft", ordinary(1, ProtocolKind::Raft), describe).await;
+    check_stored_format::<Daemon>("raft", ordinary(1, ProtocolKind::Raft), describe).await;
 }
 
 #[tokio::test]
 async fn paxos_reads_its_files() {
-    check_stored_format("paxos", ordinary(1, ProtocolKind::Paxos), describe).await;
+    check_stored_format::<Daemon>("paxos", ordinary(1, ProtocolKind::Paxos), describe).await;
 }
 
 #[tokio::test]
 async fn pbft_reads_its_files() {
-    check_stored_format("pbft", ordinary(1, ProtocolKind::Pbft), describe).await;
+    check_stored_format::<Daemon>("pbft", ordinary(1, ProtocolKind::Pbft), describe).await;
 }
 
 #[tokio::test]
 async fn hotstuff_reads_its_files() {
-    check_stored_format("hotstuff", ordinary(1, ProtocolKind::HotStuff), describe).await;
+    check_stored_format::<Daemon>("hotstuff", ordinary(1, ProtocolKind::HotStuff), describe).await;
 }
 
 #[tokio::test]
 async fn hybrid_reads_its_files() {
-    check_stored_format("hybrid", ordinary(1, ProtocolKind::Hybrid), describe).await;
+    check_stored_format::<Daemon>("hybrid", ordinary(1, ProtocolKind::Hybrid), describe).await;
 }
 
 fn describe(config: &NodeConfig, backup_file: &[u8]) -> Vec<String> {

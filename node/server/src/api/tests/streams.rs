@@ -3,15 +3,17 @@
 use std::time::Duration;
 
 use quorumscope_core::machine::kv::HISTORY_BYTES;
-use tokio::time::timeout;
-
-use super::common::reader::EventStreamReader;
-use super::fixture::{Nodes, ordinary};
-use super::{Cluster, Limits, TIMEOUT, poll_until};
-use crate::api::MAX_VALUE_BYTES;
-use crate::api::client::{ClientError, WatchEventKind};
+use quorumscope_harness::asynchronous::{TIMEOUT, eventually};
 use quorumscope_node::setup::config::ProtocolKind;
 use quorumscope_node::setup::token::{Capability, Operation};
+use tokio::time::timeout;
+
+use super::Nodes;
+use super::fixture::ordinary;
+use super::{Cluster, Limits};
+use crate::api::MAX_VALUE_BYTES;
+use crate::api::client::{ClientError, WatchEventKind};
+use crate::api::testing::reader::EventStreamReader;
 
 /// Also checks that closing a stream releases its permit.
 #[tokio::test]
@@ -33,7 +35,7 @@ async fn stream_limits_apply_per_subject_and_overall() {
     open_streams.push(open("second", "/watch").await.unwrap());
     assert_eq!(open("third", "/watch").await.err(), Some(429));
     open_streams.remove(0);
-    poll_until(async || open("greedy", "/watch").await.ok()).await;
+    eventually(async || open("greedy", "/watch").await.ok()).await;
 }
 
 #[tokio::test]
@@ -55,13 +57,13 @@ async fn stalled_watcher_is_dropped_then_gets_410() {
     for key in 0..HISTORY_BYTES / MAX_VALUE_BYTES + 2 {
         client.set(&key.to_string(), &value, None).await.unwrap();
     }
-    poll_until(async || EventStreamReader::open(&url, "/watch", &cluster.admin, None).await.ok()).await;
+    eventually(async || EventStreamReader::open(&url, "/watch", &cluster.admin, None).await.ok()).await;
 
     // The next entry discards the history that the stalled watcher held.
     client.set("x", "", None).await.unwrap();
     let resume_error =
         async || EventStreamReader::open(&url, "/watch", &cluster.admin, Some(&start_cursor)).await.err();
-    assert_eq!(poll_until(async || resume_error().await.filter(|status| *status != 429)).await, 410);
+    assert_eq!(eventually(async || resume_error().await.filter(|status| *status != 429)).await, 410);
     assert!(matches!(client.watch("", Some(&start_cursor)).await, Err(ClientError::Compacted(_))));
 }
 

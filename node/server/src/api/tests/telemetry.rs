@@ -7,12 +7,13 @@ use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
+use quorumscope_harness::asynchronous::TIMEOUT;
+use quorumscope_node::setup::config::ProtocolKind;
 use serde_json::Value;
 use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 
-use super::{Cluster, TIMEOUT};
-use quorumscope_node::setup::config::ProtocolKind;
+use super::Cluster;
 
 /// A minimal OTLP/HTTP collector. Sends each span and metric to `items`, along with the request path.
 async fn run_collector(listener: TcpListener, items: mpsc::Sender<(String, Value)>) {

@@ -2,12 +2,14 @@
 
 use quorumscope_node::setup::config::ProtocolKind;
 
-use super::common::validation::{
-    assert_document_matches_routes, assert_served_paths_match_routes, rejects_unsupported_input,
-};
-use super::fixture::{Nodes, ordinary};
+use super::Nodes;
+use super::fixture::ordinary;
 use super::{bearer, send};
 use crate::api::KvService;
+use crate::api::testing::validation::{
+    assert_document_matches_routes, assert_served_paths_match_routes, rejects_unsupported_input,
+};
+use crate::daemon::Daemon;
 
 #[test]
 fn openapi_spec_matches_route_table() {
@@ -21,7 +23,7 @@ fn served_paths_match_route_table() {
 
 #[tokio::test]
 async fn unsharded_node_rejects_undeclared_input() {
-    rejects_unsupported_input::<KvService>(ordinary(1, ProtocolKind::Raft)).await;
+    rejects_unsupported_input::<Daemon, KvService>(ordinary(1, ProtocolKind::Raft)).await;
 }
 
 #[tokio::test]

@@ -2,8 +2,9 @@
 
 use quorumscope_node::setup::config::ProtocolKind;
 
-use super::common::values::assert_client_operations_work;
-use super::fixture::{Nodes, ordinary};
+use super::Nodes;
+use super::fixture::ordinary;
+use crate::api::testing::values::assert_client_operations_work;
 
 #[tokio::test]
 async fn client_works_with_non_raft_protocols() {

@@ -1,4 +1,4 @@
-//! Tests of the verifying client against honest daemons. `tests/tests/all/native/verifying` adds a Byzantine replica.
+//! Tests of the verifying client against honest daemons. `tests/all/native/verifying` adds a Byzantine replica.
 
 use futures_util::future::join_all;
 use quorumscope_core::entry::EntryRef;

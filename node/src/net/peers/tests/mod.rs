@@ -5,6 +5,7 @@ mod traffic;
 
 use std::path::Path;
 
+use quorumscope_harness::asynchronous::wait_until;
 use tokio::io::AsyncReadExt as _;
 use tokio::net::TcpStream;
 
@@ -93,7 +94,7 @@ impl Fixture {
         let config = self.config(N2);
         let (socket, verdict) = self.send_hello(&config, |nonce| new_hello(&config, 1).sign(config.key(), nonce)).await;
         assert_eq!(verdict, None);
-        wait_until(|| n1.peer_info(N2).connected).await;
+        wait_until(async || n1.peer_info(N2).connected).await;
         socket
     }
 
@@ -117,7 +118,7 @@ impl TestNode {
     }
 
     async fn wait_for_rejection(&self, node: NodeId, expected: &str) {
-        wait_until(|| self.peer_info(node).rejection.is_some_and(|rejection| rejection.contains(expected))).await;
+        wait_until(async || self.peer_info(node).rejection.is_some_and(|rejection| rejection.contains(expected))).await;
     }
 }
 
@@ -135,19 +136,10 @@ fn start_node(listener: std::net::TcpListener, config: &ReplicaConfig, hello: He
     TestNode { peers, inbox }
 }
 
-async fn wait_until(condition: impl Fn() -> bool) {
-    let wait = async {
-        while !condition() {
-            tokio::time::sleep(Duration::from_millis(5)).await;
-        }
-    };
-    tokio::time::timeout(TIMEOUT, wait).await.expect("the condition holds in time");
-}
-
 /// Waits until both links are open at both ends, after which payloads stay in order.
 async fn wait_for_links(node: &TestNode, peer: &TestNode) {
     let link_count = |from: &TestNode, to: &TestNode| from.peers.shared.table().link_count(to.peers.shared.hello.node);
-    wait_until(|| link_count(node, peer) == 2 && link_count(peer, node) == 2).await;
+    wait_until(async || link_count(node, peer) == 2 && link_count(peer, node) == 2).await;
 }
 
 async fn wait_for_close(stream: &mut TcpStream) {

@@ -54,7 +54,7 @@ async fn joining_node_connects_without_reconfiguring_peers() {
     config.node.max_format = Some(16);
     let mut joining = fixture.start_with(&config, new_hello(&config, 1));
 
-    wait_until(|| n1.peer_info(n4).connected && joining.peer_info(N1).connected).await;
+    wait_until(async || n1.peer_info(n4).connected && joining.peer_info(N1).connected).await;
     assert!(n1.peers.send(n4, "log".into()));
     assert!(joining.peers.send(N1, "ack".into()));
     assert_eq!((joining.receive().await, n1.receive().await), ((N1, "log".into()), (n4, "ack".into())));
@@ -73,7 +73,7 @@ async fn links_close_on_drop_and_reconnect_after_restart() {
     let TestNode { peers, mut inbox } = n2;
     drop(peers);
     assert_eq!(tokio::time::timeout(TIMEOUT, inbox.recv()).await, Ok(None), "every task has ended");
-    wait_until(|| !n1.peer_info(N2).connected).await;
+    wait_until(async || !n1.peer_info(N2).connected).await;
     assert!(!n1.peers.send(N2, "lost".into()));
     assert_eq!(n1.peer_info(N2).send_failures, 1);
 
@@ -135,7 +135,7 @@ async fn keepalive_closes_dead_link_but_not_idle_link() {
     wait_for_links(&n1, &idle_peer).await;
     let idle_link = n1.peers.shared.table().link_to(n3).unwrap();
     let _dead = fixture.open_raw_link(&n1).await;
-    wait_until(|| !n1.peer_info(N2).connected).await;
+    wait_until(async || !n1.peer_info(N2).connected).await;
     assert!(Arc::ptr_eq(&idle_link, &n1.peers.shared.table().link_to(n3).unwrap()));
 }
 
@@ -208,7 +208,7 @@ async fn hellos_and_pings_carry_clock_readings() {
     sockets[1].send(Message::Ping(postcard::to_allocvec(&future_reading).unwrap().into())).await.unwrap();
     // The first review accepts readings of any age, so wait until both have arrived.
     while !matches!(futures_util::StreamExt::next(&mut sockets[1]).await.unwrap().unwrap(), Message::Pong(_)) {}
-    wait_until(|| n1.peer_info(n3).connected).await;
+    wait_until(async || n1.peer_info(n3).connected).await;
 
     let mut clock = crate::os::clock::Clock::since_epoch(0);
     n1.peers.sync_clock(&mut clock, &[N1, N2, n3], WallTime(0), WallTime::default);

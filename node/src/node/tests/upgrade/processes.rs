@@ -8,9 +8,10 @@ use std::io::{BufRead as _, BufReader};
 use std::net::TcpListener;
 use std::os::fd::{AsFd as _, OwnedFd};
 use std::path::{Path, PathBuf};
-use std::process::{self, Child, Stdio};
+use std::process::{self, Stdio};
 use std::time::Duration;
 
+use quorumscope_harness::process::{Process, Signal};
 use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc;
 use tokio::time::sleep;
@@ -62,15 +63,15 @@ impl Launch {
     }
 
     /// Forwards the node's lines to `lines`, and then `None` if the node has failed.
-    fn spawn(&self, listener: &TcpListener, lines: mpsc::UnboundedSender<Option<(Outcome, String)>>) -> KillOnDrop {
-        let mut child = process::Command::new(std::env::current_exe().unwrap())
+    fn spawn(&self, listener: &TcpListener, lines: mpsc::UnboundedSender<Option<(Outcome, String)>>) -> Process {
+        let mut command = process::Command::new(std::env::current_exe().unwrap());
+        command
             .args(["upgrade::processes::node", "--ignored", "--nocapture", "--quiet"])
             .env(LAUNCH_VARIABLE, serde_json::to_string(self).unwrap())
             .stdin(OwnedFd::from(listener.try_clone().unwrap()))
-            .stdout(Stdio::piped())
-            .spawn()
-            .unwrap();
-        let output = BufReader::new(child.stdout.take().unwrap());
+            .stdout(Stdio::piped());
+        let mut process = Process::spawn(&mut command);
+        let output = BufReader::new(process.take_stdout());
         std::thread::spawn(move || {
             for line in output.lines().map_while(Result::ok) {
                 let acknowledgement = serde_json::from_str(&line).ok();
@@ -79,16 +80,7 @@ impl Launch {
                 }
             }
         });
-        KillOnDrop(child)
-    }
-}
-
-struct KillOnDrop(Child);
-
-impl Drop for KillOnDrop {
-    fn drop(&mut self) {
-        drop(self.0.kill());
-        drop(self.0.wait());
+        process
     }
 }
 
@@ -209,11 +201,11 @@ async fn rolling_upgrade_keeps_commands(protocol: ProtocolKind) {
             );
         }
         if index % 2 == 0 {
-            processes[index].0.kill().unwrap();
+            processes[index].signal(Signal::KILL);
         } else {
             std::fs::write(launch(index, 1).dir.join("shut-down"), []).unwrap();
         }
-        while processes[index].0.try_wait().unwrap().is_none() {
+        while processes[index].exit_status().is_none() {
             sleep(COMMAND_INTERVAL).await;
         }
         processes[index] = launch(index, 2).spawn(&listeners[index], sender.clone());

@@ -3,12 +3,13 @@
 use std::time::Duration;
 
 use hyper::Method;
+use quorumscope_harness::asynchronous::eventually;
 use quorumscope_server::api::client::Client;
+use quorumscope_server::api::testing::retries::{CLIENT_TIMEOUT, config_with_hung_nodes};
 use serde_json::json;
 
-use super::common::fixture::{Nodes, federated};
-use super::common::poll_until;
-use super::common::retries::{CLIENT_TIMEOUT, config_with_hung_nodes};
+use super::Nodes;
+use super::fixture::federated;
 
 /// Sends itself a message for each one that it receives.
 const ECHO_PROGRAM: &str = r#"(module (import "agent" "send" (func $send (param i32 i32 i32 i32)))
@@ -26,7 +27,7 @@ const QUIET_PERIOD: Duration = Duration::from_millis(700);
 async fn agent_messages_pause_while_disk_is_full() {
     let nodes = Nodes::start(federated(1), |_| {}).await;
     let request_until_success = async |line, body: &str| {
-        poll_until(async || Some(nodes.request(0, line, body).await).filter(|response| response.status < 300)).await
+        eventually(async || Some(nodes.request(0, line, body).await).filter(|response| response.status < 300)).await
     };
 
     // Start the agent and send it a first request.
@@ -42,7 +43,7 @@ async fn agent_messages_pause_while_disk_is_full() {
         value.parse::<u64>().unwrap()
     };
     let initial_index = data_commit_index().await;
-    poll_until(async || (data_commit_index().await > initial_index + MIN_NEW_COMMITS).then_some(())).await;
+    eventually(async || (data_commit_index().await > initial_index + MIN_NEW_COMMITS).then_some(())).await;
 
     // Commits stop while the disk is full.
     request_until_success("PUT /faults", r#"{"disk_full":true}"#).await;
@@ -51,11 +52,11 @@ async fn agent_messages_pause_while_disk_is_full() {
         tokio::time::sleep(QUIET_PERIOD).await;
         Some(data_commit_index().await).filter(|after| *after == before)
     };
-    let paused_index = poll_until(stable_index).await;
+    let paused_index = eventually(stable_index).await;
 
     // Commits resume once there is space again.
     request_until_success("PUT /faults", "{}").await;
-    poll_until(async || (data_commit_index().await > paused_index + MIN_NEW_COMMITS).then_some(())).await;
+    eventually(async || (data_commit_index().await > paused_index + MIN_NEW_COMMITS).then_some(())).await;
 }
 
 /// Writing calls, program uploads and new agents are rejected; reading calls and agent deletion still work.

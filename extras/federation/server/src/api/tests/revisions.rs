@@ -5,19 +5,20 @@ use std::time::Duration;
 use quorumscope_core::machine::kv::{Action, ChangeKind, Condition, ListRequest, Update, WriteResult};
 use quorumscope_core::types::TimeDelta;
 use quorumscope_federation::shard::{Command, GroupId, ShardRequest, ShardResponse, Slot};
+use quorumscope_harness::asynchronous::{TIMEOUT, eventually};
 use quorumscope_node::setup::keys::ClusterPlan;
+use quorumscope_server::api::testing::{generate_single_node, init_with_format};
 use quorumscope_server::{NEWEST_FORMAT, OLDEST_FORMAT};
 use tokio::time::Instant;
 
-use super::common::{TIMEOUT, generate_single_node, init_with_format, poll_until};
 use crate::GroupDaemon;
 use crate::shards::{self, Scope};
 
 /// A sharded node upgrades its format on request, and a watch sees a key expire after its range has moved.
 #[tokio::test]
 async fn upgraded_shard_reports_expiry_after_move() {
-    let (config, _dir) = generate_single_node(ClusterPlan { shards: Some(2), ..ClusterPlan::default() });
-    init_with_format(&config, OLDEST_FORMAT);
+    let (config, _dir) = generate_single_node::<GroupDaemon>(ClusterPlan { shards: Some(2), ..ClusterPlan::default() });
+    init_with_format::<GroupDaemon>(&config, OLDEST_FORMAT);
     let running_groups = shards::start(&config, 2, None).await.unwrap();
     let node = &running_groups.handle;
     let deadline = Instant::now() + TIMEOUT;
@@ -42,7 +43,7 @@ async fn upgraded_shard_reports_expiry_after_move() {
         .unwrap();
     let is_moved = |(group, _): &(GroupId, _)| *group == GroupId::Shard(1);
     let (_, item) =
-        poll_until(async || node.get(Scope::Sharded, "abc".into(), deadline).await.ok().filter(is_moved)).await;
+        eventually(async || node.get(Scope::Sharded, "abc".into(), deadline).await.ok().filter(is_moved)).await;
 
     // The key keeps its TTL in the new group.
     node.barrier(Scope::Sharded, deadline).await.unwrap();
@@ -65,13 +66,13 @@ async fn upgraded_shard_reports_expiry_after_move() {
     let is_format_raised = |groups: &Vec<shards::GroupStatus>| {
         groups.iter().all(|group| group.reading.disk.usage().format == NEWEST_FORMAT)
     };
-    poll_until(async || node.status().await.ok().filter(is_format_raised)).await;
+    eventually(async || node.status().await.ok().filter(is_format_raised)).await;
 }
 
 /// The barrier is polled only once, so a group that it would query after another one never sees a read.
 #[tokio::test]
 async fn barrier_queries_all_shards_at_once() {
-    let (config, _dir) = generate_single_node(ClusterPlan { shards: Some(4), ..ClusterPlan::default() });
+    let (config, _dir) = generate_single_node::<GroupDaemon>(ClusterPlan { shards: Some(4), ..ClusterPlan::default() });
     GroupDaemon::init(&config).unwrap();
     let running_groups = shards::start(&config, 4, None).await.unwrap();
     let node = &running_groups.handle;
@@ -81,7 +82,7 @@ async fn barrier_queries_all_shards_at_once() {
     let mut barrier = std::pin::pin!(node.barrier(Scope::Sharded, deadline));
     assert!(futures_util::FutureExt::now_or_never(barrier.as_mut()).is_none());
     let has_served_both_barriers = |group: &&shards::GroupStatus| group.reading.observation.counters.reads == 2;
-    poll_until(async || {
+    eventually(async || {
         (node.status().await.unwrap().iter().filter(has_served_both_barriers).count() == 4).then_some(())
     })
     .await;

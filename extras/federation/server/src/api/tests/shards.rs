@@ -1,15 +1,17 @@
 //! Tests of a sharded node's watches, listings, format upgrades and range moves.
 
 use quorumscope_core::machine::kv::HISTORY_BYTES;
+use quorumscope_harness::asynchronous::eventually;
 use quorumscope_node::setup::keys::ClusterPlan;
 use quorumscope_node::setup::token::Operation;
 use quorumscope_server::api::MAX_VALUE_BYTES;
 use quorumscope_server::api::client::Condition;
+use quorumscope_server::api::testing::reader::EventStreamReader;
+use quorumscope_server::api::testing::values::listed_keys;
+use quorumscope_server::api::testing::{bearer, send};
 
-use super::common::fixture::{Nodes, sharded};
-use super::common::reader::EventStreamReader;
-use super::common::values::listed_keys;
-use super::common::{bearer, poll_until, send};
+use super::Nodes;
+use super::fixture::sharded;
 
 /// The writes exceed the shard's history while the watcher is not reading, as they do within one turn of a busy node.
 #[tokio::test]
@@ -77,7 +79,7 @@ async fn shards_keep_old_format_until_upgraded() {
 
     // Now the upgrade succeeds, and watches and conditional writes work in the new format.
     assert_eq!(nodes.request(0, "POST /raft/format", upgrade).await.status, 200);
-    poll_until(async || (current_format(&nodes).await == 17).then_some(())).await;
+    eventually(async || (current_format(&nodes).await == 17).then_some(())).await;
     let mut watch = client.watch("", None).await.unwrap();
     client.set_if("b", "2", None, Condition::Absent).await.unwrap();
     assert_eq!(watch.next().await.unwrap().key, "b");

@@ -1,22 +1,23 @@
-//! Opens the committed data directories and backups. `common::stored_formats` explains the fixtures.
+//! Opens the committed data directories and backups. `testing::stored_formats` explains the fixtures.
 
 use quorumscope_federation::cluster::ClusterState;
 use quorumscope_federation::data::DataGroup;
 use quorumscope_federation::shard::{Group, GroupId, Settings};
 use quorumscope_node::setup::backup::groups::GroupsBackup;
 use quorumscope_node::setup::config::NodeConfig;
+use quorumscope_server::api::testing::stored_formats::{FORMAT_CHANGED, check_stored_format, describe_state};
 
-use super::common::fixture::{federated, sharded};
-use super::common::stored_formats::{FORMAT_CHANGED, check_stored_format, describe_state};
+use super::fixture::{federated, sharded};
+use crate::GroupDaemon;
 
 #[tokio::test]
 async fn shards_read_their_files() {
-    check_stored_format("shards", sharded(1), describe_backup).await;
+    check_stored_format::<GroupDaemon>("shards", sharded(1), describe_backup).await;
 }
 
 #[tokio::test]
 async fn federation_reads_its_files() {
-    check_stored_format("federation", federated(1), describe_backup).await;
+    check_stored_format::<GroupDaemon>("federation", federated(1), describe_backup).await;
 }
 
 /// Describes the state of each group in a backup. The data directories hold ordinary Raft stores.

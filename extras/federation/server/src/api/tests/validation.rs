@@ -1,9 +1,12 @@
 //! Tests that sharded nodes and federation nodes reject undeclared input.
 
-use super::common::fixture::{Nodes, federated, sharded};
-use super::common::validation::{
+use quorumscope_server::api::testing::validation::{
     assert_document_matches_routes, assert_served_paths_match_routes, rejects_unsupported_input,
 };
+
+use super::Nodes;
+use super::fixture::{federated, sharded};
+use crate::GroupDaemon;
 use crate::api::federation::FederationService;
 use crate::api::shards::ShardService;
 
@@ -21,12 +24,12 @@ fn served_paths_match_route_tables() {
 
 #[tokio::test]
 async fn sharded_node_rejects_undeclared_input() {
-    rejects_unsupported_input::<ShardService>(sharded(1)).await;
+    rejects_unsupported_input::<GroupDaemon, ShardService>(sharded(1)).await;
 }
 
 #[tokio::test]
 async fn federation_node_rejects_undeclared_input() {
-    rejects_unsupported_input::<FederationService>(federated(1)).await;
+    rejects_unsupported_input::<GroupDaemon, FederationService>(federated(1)).await;
 }
 
 #[tokio::test]

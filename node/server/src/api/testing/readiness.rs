@@ -1,0 +1,200 @@
+//! Tests that `/ready`, `/health` and `/raft/status` are accurate on every kind of cluster.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use quorumscope_harness::asynchronous::eventually;
+use quorumscope_node::setup::config::ProtocolKind;
+use quorumscope_node::setup::keys::ClusterPlan;
+use serde_json::{Value, json};
+
+use super::fixture::{Nodes, federated, ordinary, sharded};
+use super::{TestDaemon, served_plans};
+
+impl<D: TestDaemon> Nodes<D> {
+    async fn status(&self, node: usize) -> Value {
+        self.request(node, "GET /raft/status", "").await.json
+    }
+
+    /// Commits an entry in the first group, through any running node. Returns that node's commit index.
+    pub async fn commit_entry(&self) -> u64 {
+        let cluster = &self.configs[0].cluster;
+        eventually(async || {
+            let name = format!("x{}", crate::random_seed().unwrap());
+            let (line, body) = match (cluster.shards, cluster.agents) {
+                (Some(_), _) => ("PUT /global/x", name),
+                (_, Some(_)) => ("POST /federation/agents", json!({ "name": name, "program": "counter" }).to_string()),
+                _ => ("PUT /kv/x", name),
+            };
+            for node in (0..self.configs.len()).filter(|node| self.running[*node].is_some()) {
+                if self.request(node, line, &body).await.status == 200 {
+                    return self.status(node).await["commit"].as_u64();
+                }
+            }
+            None
+        })
+        .await
+    }
+
+    /// Returns a node that is not the leader.
+    pub async fn find_follower(&self) -> usize {
+        if self.status(2).await["role"] == "leader" { 1 } else { 2 }
+    }
+}
+
+/// Reads all files under a directory, repeating until two reads agree. The call blocks the event loops, so disk writes
+/// soon stop.
+fn read_files_once_stable(dir: &Path) -> Vec<(PathBuf, Vec<u8>)> {
+    fn read_files(path: PathBuf) -> Vec<(PathBuf, Vec<u8>)> {
+        match fs::read_dir(&path) {
+            Ok(entries) => entries.flat_map(|entry| read_files(entry.unwrap().path())).collect(),
+            Err(_) if path.ends_with("reserve") => Vec::new(),
+            Err(_) => fs::read(&path).map(|bytes| (path, bytes)).into_iter().collect(),
+        }
+    }
+
+    loop {
+        let files = read_files(dir.into());
+        if files == read_files(dir.into()) {
+            return files;
+        }
+    }
+}
+
+/// Restarts a follower that at first receives messages but can neither request nor store entries, and checks that it is
+/// not ready until it has caught up.
+async fn assert_ready_only_after_catch_up<D: TestDaemon>(plan: ClusterPlan) {
+    let mut nodes = Nodes::<D>::start(plan, |_| {}).await;
+    let follower = nodes.find_follower().await;
+
+    // The follower misses a commit, and restarts with a hung disk and cut links.
+    nodes.running[follower] = None;
+    let commit_index = nodes.commit_entry().await;
+    nodes.start_node(follower).await;
+    let all_nodes = Vec::from_iter(nodes.configs.iter().map(|config| config.node.id.to_string()));
+    let faults = json!({ "cut": all_nodes, "disk_hangs": true }).to_string();
+    assert_eq!(nodes.request(follower, "PUT /faults", &faults).await.status, 200);
+
+    // The follower must not be ready before it has applied that commit.
+    let mut connected_polls = 0;
+    eventually(async || {
+        let status_before = nodes.status(follower).await;
+        let is_ready = nodes.request(follower, "GET /ready", "").await.status == 200;
+        let applied = nodes.status(follower).await["applied"].as_u64();
+        assert!(!is_ready || applied >= Some(commit_index), "ready at {applied:?} of {commit_index}: {status_before}");
+
+        let is_connected = status_before["peers"].as_array().unwrap().iter().all(|peer| peer["connected"] == true);
+        connected_polls += u32::from(is_connected);
+        // In some protocols, a node that cannot send messages never learns the leader.
+        let knows_leader = is_connected && status_before["leader"].is_string();
+        (knows_leader || connected_polls > 20).then_some(())
+    })
+    .await;
+
+    // Without the faults, the follower catches up.
+    assert_eq!(nodes.request(follower, "PUT /faults", "{}").await.status, 200);
+    nodes.wait_until_ready(follower).await;
+    assert!(nodes.status(follower).await["applied"].as_u64() >= Some(commit_index));
+    for node in 0..nodes.configs.len() {
+        assert_eq!(nodes.status(node).await["lost"], json!([]), "a restart loses nothing");
+    }
+}
+
+pub async fn restarted_node_is_ready_only_after_catch_up<D: TestDaemon>() {
+    let plans = ProtocolKind::ALL.map(|protocol| ordinary(if protocol.is_byzantine() { 4 } else { 3 }, protocol));
+    let checks = served_plans::<D>(plans.into_iter().chain([sharded(3), federated(3)]))
+        .into_iter()
+        .map(assert_ready_only_after_catch_up::<D>);
+    futures_util::future::join_all(checks).await;
+}
+
+/// Checks that a node started from an old copy of its data is reported. If `restarts` is set, the node restarts once
+/// after the copy is taken, so the copy's incarnation is stale.
+///
+/// A newly elected leader has no record of the follower's progress, so the follower may catch up undetected. The test
+/// retries in that case.
+async fn assert_old_copy_is_reported<D: TestDaemon>(plan: ClusterPlan, restarts: bool) {
+    let is_byzantine = plan.protocol.is_byzantine();
+    let mut nodes = Nodes::<D>::start(plan, |_| {}).await;
+    for attempt in 0..10 {
+        let follower = nodes.find_follower().await;
+        let follower_name = nodes.configs[follower].node.id.to_string();
+        let data_dir = nodes.configs[follower].node.data.clone();
+        let old_copy = data_dir.with_file_name(format!("old{attempt}"));
+
+        // The follower is node 1 or node 2.
+        let peers = [0, 3 - follower];
+
+        // Copy the follower's data.
+        for (path, bytes) in read_files_once_stable(&data_dir) {
+            let path = old_copy.join(path.strip_prefix(&data_dir).unwrap());
+            fs::create_dir_all(path.parent().unwrap()).unwrap();
+            fs::write(path, bytes).unwrap();
+        }
+        if restarts {
+            nodes.running[follower] = None;
+            nodes.start_node(follower).await;
+        }
+
+        // The follower acknowledges an entry that the copy lacks.
+        let commit_index = nodes.commit_entry().await;
+        let find_follower =
+            |list: &Value| list.as_array().unwrap().iter().find(|member| member["node"] == follower_name).cloned();
+        for peer in peers {
+            let has_acknowledged = |status: &Value| {
+                find_follower(&status["peers"]).unwrap()["acknowledged"].as_u64() >= Some(commit_index)
+            };
+            let knows_follower_progress =
+                |status: &Value| has_acknowledged(status) || !is_byzantine && status["role"] == "follower";
+            eventually(async || Some(nodes.status(peer).await).filter(knows_follower_progress)).await;
+        }
+
+        // Restart the follower from the copy, and wait for a peer to report the loss.
+        (nodes.running[follower], nodes.configs[follower].node.data) = (None, old_copy);
+        nodes.start_node(follower).await;
+        let reporter = eventually(async || {
+            let caught_up_undetected = !is_byzantine && nodes.status(follower).await["caught_up"] == true;
+            for peer in peers {
+                if find_follower(&nodes.status(peer).await["lost"]).is_some() {
+                    return Some(Some(peer));
+                }
+            }
+            caught_up_undetected.then_some(None)
+        });
+        if let Some(reporter) = reporter.await {
+            let check = nodes.request(reporter, "GET /health", "").await.json["checks"]["replication"].clone();
+            return assert_ne!(check["status"], "healthy");
+        }
+    }
+    panic!("no {} node names the old copy", nodes.configs[0].cluster.protocol);
+}
+
+pub async fn node_with_stale_data_copy_is_reported<D: TestDaemon>() {
+    let plans = ProtocolKind::ALL.map(|protocol| ordinary(if protocol.is_byzantine() { 4 } else { 3 }, protocol));
+    let checks =
+        served_plans::<D>(plans.into_iter().chain([sharded(3), federated(3)])).into_iter().map(|plan| (plan, false));
+    let checks = checks.chain([(ordinary(3, ProtocolKind::Raft), true)]).filter(|(plan, _)| D::serves(plan));
+    futures_util::future::join_all(checks.map(|(plan, restarts)| assert_old_copy_is_reported::<D>(plan, restarts)))
+        .await;
+}
+
+pub async fn hung_disk_fails_readiness<D: TestDaemon>() {
+    let check_cluster = async |plan: ClusterPlan| {
+        let nodes = Nodes::<D>::start(plan, |_| {}).await;
+        assert_eq!(nodes.request(2, "PUT /faults", r#"{"disk_hangs":true}"#).await.status, 200);
+        let readiness_status = eventually(async || {
+            let is_critical =
+                nodes.request(2, "GET /health", "").await.json["checks"]["capacity"]["status"] == "critical";
+            let status = nodes.request(2, "GET /ready", "").await.status;
+            if is_critical { Some(status) } else { None }
+        });
+        let writes = async {
+            nodes.commit_entry().await;
+            std::future::pending().await
+        };
+        assert_eq!(tokio::select! { status = readiness_status => status, status = writes => status }, 503);
+        nodes.request(2, "PUT /faults", "{}").await;
+    };
+    let plans = served_plans::<D>([ordinary(4, ProtocolKind::Pbft), sharded(3)]);
+    futures_util::future::join_all(plans.into_iter().map(check_cluster)).await;
+}
