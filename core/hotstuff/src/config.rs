@@ -173,7 +173,7 @@ impl Settings {
             return Err(ConfigError::Blocks { blocks: self.max_blocks, interval: self.checkpoint_interval });
         }
 
-        if self.pool.requests < 2 * self.max_batch_requests {
+        if u64::from(self.pool.requests) < 2 * u64::from(self.max_batch_requests) {
             return Err(ConfigError::Pool { requests: self.pool.requests, batch: self.max_batch_requests });
         }
         Ok(())

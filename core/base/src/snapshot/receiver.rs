@@ -132,8 +132,8 @@ impl SnapshotReceiver {
         let is_new = !chunk.is_empty() && self.waiting.iter().all(|waiting| waiting.start != start);
         let is_in_window = gap < u64::from(window) * u64::from(chunk_bytes);
         // The next chunk has a slot of its own, so that later ones cannot lock it out.
-        let max_waiting = if gap == 0 { window as usize + 1 } else { window as usize };
-        if is_valid && is_new && is_in_window && self.waiting.len() < max_waiting {
+        let max_waiting = if gap == 0 { u64::from(window) + 1 } else { u64::from(window) };
+        if is_valid && is_new && is_in_window && (self.waiting.len() as u64) < max_waiting {
             self.waiting.push(WaitingChunk { start, bytes: chunk.clone() });
         }
 

@@ -32,7 +32,7 @@ use super::{Effects, Rounds};
 const MAX_EARLY_APPENDS: usize = 64;
 
 /// The margin in the number of acknowledgements that the leader keeps from each voter.
-const SPARE_ACKS_PER_VOTER: usize = 4;
+const SPARE_ACKS_PER_VOTER: u64 = 4;
 
 /// The recent acknowledgements that the leader has received in its term.
 #[derive(Clone, Debug, Default)]
@@ -47,14 +47,14 @@ impl AckTally {
     }
 
     /// Adds an acknowledgement. Keeps only the last `max_per_voter` acknowledgements from each voter.
-    fn insert(&mut self, signer: NodeId, ack: Ack, max_per_voter: usize) {
+    fn insert(&mut self, signer: NodeId, ack: Ack, max_per_voter: u64) {
         if self.acks.contains(&(signer, ack)) {
             return;
         }
         self.acks.push((signer, ack));
 
         let count = self.acks.iter().filter(|(voter, _)| *voter == signer).count();
-        if count > max_per_voter
+        if count as u64 > max_per_voter
             && let Some(oldest) = self.acks.iter().position(|(voter, _)| *voter == signer)
         {
             self.acks.remove(oldest);
@@ -310,9 +310,9 @@ impl<R: Rules> Rounds<R> {
         }
 
         self.early_appends.push_back(append);
-        let max_links = 2 * self.config.settings.pipeline as usize;
+        let max_links = 2 * u64::from(self.config.settings.pipeline);
         while self.early_appends.len() > MAX_EARLY_APPENDS
-            || self.early_link_count() > max_links
+            || self.early_link_count() as u64 > max_links
             || self.early_bytes() > self.max_early_bytes()
         {
             self.early_appends.pop_front();
@@ -422,7 +422,7 @@ impl<R: Rules> Rounds<R> {
     /// Counts an acknowledgement towards a prepare certificate and a commit certificate.
     fn count_ack(&mut self, voter: NodeId, ack: Ack, out: &mut Effects) {
         // A voter acknowledges each link in the pipeline once per round.
-        let acks_per_voter = 2 * self.config.settings.pipeline as usize + SPARE_ACKS_PER_VOTER;
+        let acks_per_voter = 2 * u64::from(self.config.settings.pipeline) + SPARE_ACKS_PER_VOTER;
         self.tally.insert(voter, ack, acks_per_voter);
 
         // Round one: a quorum has acknowledged the same history.

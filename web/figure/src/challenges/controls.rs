@@ -20,7 +20,7 @@ pub struct MessageName {
     /// The receiver.
     pub to: Endpoint,
     /// The position among the messages in flight from `from` to `to`. The oldest is 1.
-    pub position: usize,
+    pub position: u32,
 }
 
 impl MessageName {
@@ -29,13 +29,13 @@ impl MessageName {
     pub fn for_key(view: &View, key: (RecordId, u32)) -> Option<Self> {
         let &MessageView { from, to, .. } = view.messages.get(&key)?;
         let index = messages_on_link(view, from, to).position(|(other_key, _)| *other_key == key)?;
-        Some(Self { from, to, position: index + 1 })
+        Some(Self { from, to, position: index as u32 + 1 })
     }
 
     /// Returns the message's id and the message, if it is in flight.
     fn resolve(self, view: &View) -> Option<(RecordId, &MessageView)> {
         let index = self.position.checked_sub(1)?;
-        let ((id, _), message) = messages_on_link(view, self.from, self.to).nth(index)?;
+        let ((id, _), message) = messages_on_link(view, self.from, self.to).nth(index as usize)?;
         Some((*id, message))
     }
 

@@ -86,7 +86,8 @@ impl CatchUpBound {
     pub(crate) fn time_for(&self, state_bytes: u64, entries: u64, log_bytes: u64) -> TimeDelta {
         let bytes = state_bytes.max(log_bytes + entries * REQUEST_BYTES);
         let round_trips = (state_bytes / self.chunk_bytes).max(entries / ENTRIES_PER_ROUND_TRIP) + 1;
-        let transfer_us = (bytes * 1_000_000 / self.spare_bandwidth).saturating_add(round_trips * self.round_trip.0);
+        let waiting_us = round_trips.saturating_mul(self.round_trip.0);
+        let transfer_us = (bytes * 1_000_000 / self.spare_bandwidth).saturating_add(waiting_us);
         TimeDelta(self.fixed_time.0.saturating_add(transfer_us.saturating_mul(self.transfers)))
     }
 }
