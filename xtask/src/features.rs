@@ -39,6 +39,10 @@ pub fn check() -> Result<()> {
         resolved_features(&[&WHOLE_WORKSPACE[..], &["--features=quorumscope/extras,xtask/run"]].concat())?;
     let mut differences = Vec::new();
     for (package, features) in own_features.difference(&unified_features) {
+        // The extras turn on features of our crates, such as `nats`, which other builds should not compile.
+        if ["quorumscope-relay ", "quorumscope-server "].iter().any(|name| package.starts_with(name)) {
+            continue;
+        }
         for (_, wanted_features) in unified_features.iter().filter(|(other, _)| other == package) {
             differences.push(format!("{package} has [{features}] instead of [{wanted_features}]"));
         }
