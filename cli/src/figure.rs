@@ -37,7 +37,7 @@ pub struct Arguments {
     #[arg(long, value_name = "TIME", value_parser = read_time, requires = "until")]
     from: Option<Time>,
     /// End time of the animation or diagram
-    #[arg(long, alias = "to", value_name = "TIME", value_parser = read_time, requires = "from")]
+    #[arg(long, value_name = "TIME", value_parser = read_time, requires = "from")]
     until: Option<Time>,
     /// Draw only a static space-time diagram
     #[arg(long, conflicts_with_all = ["panels", "logs"])]

@@ -23,7 +23,7 @@ pub struct Arguments {
     #[arg(long)]
     events: bool,
     /// Base URL of the page for the printed link
-    #[arg(long, alias = "page", value_name = "URL", default_value = report::DEFAULT_BASE_URL)]
+    #[arg(long, value_name = "URL", default_value = report::DEFAULT_BASE_URL)]
     #[arg(value_parser = report::parse_base_url)]
     base_url: String,
     #[command(flatten)]

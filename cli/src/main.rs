@@ -74,10 +74,8 @@ enum Command {
     Relay(relay::Arguments),
     Run(run::Arguments),
     Explore(explore::Arguments),
-    #[command(alias = "exhaust")]
     ModelCheck(model_check::Arguments),
     Test(test::Arguments),
-    #[command(alias = "open")]
     Analyze(analyze::Arguments),
     Watch(watch::Arguments),
     Trace(trace::Arguments),

@@ -61,7 +61,7 @@ struct BoundOptions {
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = integer::<u8>(0..=MAX_BOUND))]
     commands: u8,
     /// Maximum number of crashes
-    #[arg(long = "max-crashes", alias = "crashes", value_name = "N")]
+    #[arg(long = "max-crashes", value_name = "N")]
     #[arg(default_value_t = 0, value_parser = integer::<u8>(0..=MAX_BOUND))]
     crashes: u8,
     /// Maximum number of crashes that lose the disk

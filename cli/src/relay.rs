@@ -24,7 +24,7 @@ pub struct Arguments {
     #[arg(long, value_name = "ADDRESS:PORT", default_value = "127.0.0.1:8081", value_parser = serve::parse_listen_address)]
     listen: SocketAddr,
     /// File with a secret of 16 to 128 characters, which a host needs to open a room
-    #[arg(long, alias = "token-file", value_name = "FILE")]
+    #[arg(long, value_name = "FILE")]
     relay_token_file: PathBuf,
     /// Maximum number of connections
     #[arg(long, value_name = "N", default_value_t = MAX_CONNECTIONS, value_parser = integer::<usize>(1..=1_000_000))]
@@ -39,7 +39,7 @@ pub struct Arguments {
     #[arg(long, value_name = "URL", hide = !cfg!(feature = "nats"))]
     nats: Option<String>,
     /// Directory of the built page [default: the page embedded in the binary, or else dist]
-    #[arg(long, alias = "page", value_name = "DIR")]
+    #[arg(long, value_name = "DIR")]
     web_dir: Option<PathBuf>,
     /// Additional host name to accept, besides localhost and IP addresses; may be repeated
     #[arg(long, value_name = "NAME")]

@@ -108,15 +108,9 @@ fn every_leaf_has_an_example() {
 }
 
 #[test]
-fn examples_parse_and_use_current_spellings() {
-    let leaves = leaf_commands();
-    for example in leaves.values().chain([&program()]).flat_map(help_examples) {
+fn examples_parse() {
+    for example in leaf_commands().values().chain([&program()]).flat_map(help_examples) {
         parse_command_line(&example);
-        let leaf = leaves.iter().find(|(path, _)| example.starts_with(path.as_str()));
-        let (_, command) = leaf.unwrap_or_else(|| panic!("`{example}` uses an old command name"));
-        for flag in example.split(' ').filter_map(|word| word.strip_prefix("--")).filter(|flag| !flag.is_empty()) {
-            assert!(has_flag(command, flag), "`{example}` uses the old spelling --{flag}");
-        }
     }
 }
 
@@ -145,52 +139,4 @@ fn each_flag_has_one_value_name_and_meaning() {
 
     help_texts.retain(|flag, texts| texts.len() > 1 && SHARED_FLAGS.iter().all(|(shared, _)| shared != flag));
     assert!(help_texts.is_empty(), "rename these flags, or add them to SHARED_FLAGS: {help_texts:#?}");
-}
-
-#[test]
-fn old_spellings_are_aliases() {
-    for (old, new) in [
-        ("keys generate --dir d", "config generate --dir d"),
-        ("keys add --dir d", "config add-node --dir d"),
-        ("keys token --dir d --subject s --allow get", "config token --dir d --subject s --allow get"),
-        ("exhaust --terms 1 --crashes 1", "model-check --terms 1 --max-crashes 1"),
-        ("open logs --page --page-dir d", "analyze logs --web --web-dir d"),
-        ("watch etcd m1 --page --page-dir d", "watch etcd m1 --web --web-dir d"),
-        ("serve --page d --places 4", "serve --web-dir d --max-tabs 4"),
-        ("relay --token-file t --page d", "relay --relay-token-file t --web-dir d"),
-        ("run s --page http://a/", "run s --base-url http://a/"),
-        ("lesson l --page http://a/", "lesson l --base-url http://a/"),
-        ("explore --protocol raft --page http://a/", "explore --protocol raft --base-url http://a/"),
-        ("test --shrink 1s --out d -- node", "test --shrink-timeout 1s --out-dir d -- node"),
-        ("figure s --from 1s --to 2s", "figure s --from 1s --until 2s"),
-        ("trace convert f --to story", "trace convert f --format analysis"),
-        ("trace convert f --to itf", "trace convert f --format itf"),
-        ("federation run --without zone-first --regions", "federation run --rule-off zone-first --multi-region"),
-        ("federation run --shards", "federation run --sharded"),
-        ("federation explore --without zone-first --shards", "federation explore --rule-off zone-first --sharded"),
-        ("federation explore --regions", "federation explore --multi-region"),
-        ("kv list --after k --ca f", "kv list --start-after k --cacert f"),
-        ("kv get k --config c", "kv get k --client c"),
-        ("federation status --config c", "federation status --client c"),
-        ("kv watch --count 1", "kv watch --limit 1"),
-        ("admin add n4 --key f", "admin add n4 --ca-key f"),
-        ("agent run counter --data n1", "agent run counter --data-node n1"),
-        ("agent run counter --cpu-milli 1", "agent run counter --reserve-cpu-milli 1"),
-        ("agent run counter --memory-mib 1", "agent run counter --reserve-memory-mib 1"),
-        ("agent run counter --zone a", "agent run counter --prefer-zone a"),
-        ("agent stop counter", "agent delete counter"),
-    ] {
-        assert_eq!(format!("{:?}", parse_command_line(old)), format!("{:?}", parse_command_line(new)));
-    }
-}
-
-#[test]
-fn help_hides_old_spellings() {
-    let root = program();
-    for command in root.get_subcommands().chain(leaf_commands().values()) {
-        assert_eq!(command.get_visible_aliases().count(), 0, "{command}");
-        for argument in command.get_arguments() {
-            assert!(argument.get_visible_aliases().unwrap_or_default().is_empty(), "{command} {argument}");
-        }
-    }
 }

@@ -17,7 +17,7 @@ const EXIT_COMPACTED: u8 = 5;
 #[derive(Debug, Args)]
 pub struct ConnectionOptions {
     /// The cluster's client.toml [default: $QUORUMSCOPE_CLIENT]
-    #[arg(long, alias = "config", global = true, value_name = "FILE")]
+    #[arg(long, global = true, value_name = "FILE")]
     client: Option<PathBuf>,
     /// A node's URL, overriding the endpoints in client.toml; may be repeated
     #[arg(long, global = true, value_name = "URL")]
@@ -26,7 +26,7 @@ pub struct ConnectionOptions {
     #[arg(long, global = true, value_name = "FILE")]
     token_file: Option<PathBuf>,
     /// The cluster's ca.crt, for https endpoints
-    #[arg(long, alias = "ca", global = true, value_name = "FILE")]
+    #[arg(long, global = true, value_name = "FILE")]
     cacert: Option<PathBuf>,
     /// How long to keep trying
     #[arg(long, global = true, value_name = "DURATION", default_value = "10s", value_parser = parse_duration)]

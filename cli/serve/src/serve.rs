@@ -82,7 +82,7 @@ pub struct Serve {
     #[arg(long, value_name = "FILE", conflicts_with_all = ["protocol", "nodes", "spares", "profile", "data", "watch"])]
     watch_token_file: Option<PathBuf>,
     /// Directory of the built page [default: the page embedded in the binary, or else dist]
-    #[arg(long, alias = "page", value_name = "DIR")]
+    #[arg(long, value_name = "DIR")]
     web_dir: Option<PathBuf>,
     /// Additional host name to accept from browsers, besides localhost and IP addresses; may be repeated
     #[arg(long, value_name = "NAME")]

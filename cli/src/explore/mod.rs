@@ -65,7 +65,7 @@ pub struct Arguments {
     #[arg(long)]
     shrink: bool,
     /// Base URL of the page for the printed link
-    #[arg(long, alias = "page", value_name = "URL", default_value = output::DEFAULT_BASE_URL)]
+    #[arg(long, value_name = "URL", default_value = output::DEFAULT_BASE_URL)]
     #[arg(value_parser = output::parse_base_url)]
     base_url: String,
     /// Run only part I of N equal parts of the seeds; I counts from 1

@@ -106,7 +106,7 @@ enum Command {
 #[derive(Debug, Args)]
 struct KeyOptions {
     /// With pbft, hotstuff and hybrid: the ca.key that signs the change [default: next to the cluster's ca.crt]
-    #[arg(long = "ca-key", alias = "key", id = "ca_key", value_name = "FILE")]
+    #[arg(long = "ca-key", id = "ca_key", value_name = "FILE")]
     file: Option<PathBuf>,
 }
 

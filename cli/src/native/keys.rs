@@ -52,7 +52,6 @@ enum Command {
         hosts: Vec<String>,
     },
     /// Generate the directory for an additional node, with the next id
-    #[command(alias = "add")]
     #[command(after_help = "Example:\n  quorumscope config add-node --dir prod --host d.example --zone a")]
     AddNode {
         /// The directory created by `config generate`

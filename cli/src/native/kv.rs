@@ -108,7 +108,7 @@ enum Command {
         #[arg(default_value = "", hide_default_value = true)]
         prefix: String,
         /// Only keys after this one
-        #[arg(long, alias = "after", value_name = "KEY")]
+        #[arg(long, value_name = "KEY")]
         start_after: Option<String>,
         /// Print at most this many keys
         #[arg(long, value_name = "N")]
@@ -132,7 +132,7 @@ enum Command {
         #[arg(long, value_name = "CURSOR")]
         after: Option<String>,
         /// Exit after this many changes
-        #[arg(long, alias = "count", value_name = "N")]
+        #[arg(long, value_name = "N")]
         limit: Option<NonZeroU64>,
         /// Begin each line with the cursor after its change
         #[arg(long)]

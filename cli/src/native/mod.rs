@@ -18,7 +18,6 @@ use crate::failure::Failure;
 #[derive(Debug, clap::Subcommand)]
 pub enum Command {
     Node(node::Arguments),
-    #[command(alias = "keys")]
     Config(keys::Arguments),
     Cluster(cluster::Arguments),
     Kv(kv::Arguments),

@@ -54,7 +54,7 @@ function programExists(line) {
   if (tested) return read("Cargo.lock").includes(`name = "${tested}"`);
   const task = line.match(/^cargo xtask (\S+)/)?.[1];
   if (task) return new RegExp(`Task::${task.replaceAll("-", "")}\\b`, "i").test(read("xtask/src/main.rs"));
-  const [, crate, kind, name] = line.match(/-p quorumscope-(\w+) .*--(bin|example) (\S+)/) ?? [];
+  const [, crate, kind, name] = line.match(/(?:-p quorumscope-|-path extras\/)(\w+)\S* .*--(bin|example) (\S+)/) ?? [];
   const dir = { bench: "extras/bench", redb: "extras/stores/redb", sqlite: "extras/stores/sqlite" }[crate] ?? crate;
   const path = crate
     ? `${dir}/${kind === "bin" ? "src/bin" : "examples"}/${name}`

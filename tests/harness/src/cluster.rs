@@ -114,8 +114,7 @@ impl Cluster {
 
         let ClusterPlan { nodes, protocol, .. } = &cluster.plan;
         let port = cluster.sandbox.port;
-        // An alias of `config generate`. The older binaries that benchmarks compare with know only this spelling.
-        let mut command = format!("keys generate --dir cluster --nodes {nodes} --protocol {protocol} --port {port}");
+        let mut command = format!("config generate --dir cluster --nodes {nodes} --protocol {protocol} --port {port}");
         if let Some(options) = &cluster.plan.federation {
             command += &format!(" --federation {}", options.trim());
         }

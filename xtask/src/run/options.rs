@@ -49,8 +49,7 @@ impl Options {
             None if class && value_of("--relay", arguments).is_none() => (Ipv4Addr::UNSPECIFIED, DEFAULT_PORT).into(),
             None => (Ipv4Addr::LOCALHOST, DEFAULT_PORT).into(),
         };
-        // `--page` is the old spelling.
-        if ["--web-dir", "--page"].iter().any(|name| value_of(name, arguments).is_some()) {
+        if value_of("--web-dir", arguments).is_some() {
             return Err(
                 "./run serves only the page that it builds; use `quorumscope serve --web-dir DIR` for another".into()
             );
@@ -126,7 +125,7 @@ mod tests {
 
     #[test]
     fn invalid_options_are_rejected_before_the_build() {
-        for line in ["--listen", "--listen localhost", "--listen=8080", "--web-dir dist", "--page dist"] {
+        for line in ["--listen", "--listen localhost", "--listen=8080", "--web-dir dist"] {
             assert!(parse(line).is_err(), "{line}");
         }
     }

@@ -36,7 +36,7 @@ pub struct Options {
     #[arg(long, value_name = "N", requires = "class", value_parser = integer::<usize>(1..=9))]
     seats: Option<usize>,
     /// Maximum number of tabs that are nodes [default: 8, or 100 with --class]
-    #[arg(long, alias = "places", value_name = "N", value_parser = integer::<usize>(1..=CLASS_TAB_LIMITS.max as u64))]
+    #[arg(long, value_name = "N", value_parser = integer::<usize>(1..=CLASS_TAB_LIMITS.max as u64))]
     max_tabs: Option<usize>,
     /// How long an invitation is valid [default: 2h]
     #[arg(long, value_name = "DURATION", value_parser = parse_lifetime)]

@@ -19,7 +19,7 @@ pub struct Arguments {
     #[arg(value_name = "IN", required = true)]
     inputs: Vec<PathBuf>,
     /// The format to write
-    #[arg(long, alias = "to", value_name = "FORMAT")]
+    #[arg(long, value_name = "FORMAT")]
     #[arg(value_parser = format_parser())]
     format: Target,
     /// The file to write [default: standard output]

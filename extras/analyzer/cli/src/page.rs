@@ -16,13 +16,13 @@ const PAGE: &str = "analysis.html";
 #[derive(Debug, clap::Args)]
 pub struct PageOptions {
     /// Show the analysis in a browser: serve the page until Ctrl-C
-    #[arg(long, alias = "page")]
+    #[arg(long)]
     web: bool,
     /// Address to listen on; port 0 picks a free port. Anyone who can connect can read the analysis
     #[arg(long, value_name = "ADDRESS:PORT", default_value = "127.0.0.1:0", value_parser = parse_listen_address, requires = "web")]
     listen: SocketAddr,
     /// Directory of the built page [default: the page embedded in the binary, or else dist]
-    #[arg(long, alias = "page-dir", value_name = "DIR", requires = "web")]
+    #[arg(long, value_name = "DIR", requires = "web")]
     web_dir: Option<PathBuf>,
 }
 

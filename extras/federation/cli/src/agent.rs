@@ -89,7 +89,6 @@ enum Command {
         agent: String,
     },
     /// Stop an agent and delete its state. Asks for confirmation if standard input is a terminal
-    #[command(alias = "stop")]
     #[command(after_help = "Example:\n  quorumscope agent delete counter --client demo/client.toml")]
     Delete {
         /// The agent's name or id
@@ -114,19 +113,19 @@ struct RunOptions {
     #[arg(long)]
     count: Option<u32>,
     /// CPU that each copy reserves, in thousandths of a core [default: 10]
-    #[arg(long, alias = "cpu-milli", value_name = "N")]
+    #[arg(long, value_name = "N")]
     reserve_cpu_milli: Option<u32>,
     /// Memory that each copy reserves, in MiB [default: 16]
-    #[arg(long, alias = "memory-mib", value_name = "N")]
+    #[arg(long, value_name = "N")]
     reserve_memory_mib: Option<u32>,
     /// In a federation with regions: make the agent survive the loss of its region
     #[arg(long)]
     global: bool,
     /// Preferred zone, or preferred region with --global
-    #[arg(long, alias = "zone", value_name = "ZONE")]
+    #[arg(long, value_name = "ZONE")]
     prefer_zone: Option<String>,
     /// A node that holds the agent's input data; may be repeated
-    #[arg(long, alias = "data", value_name = "NODE")]
+    #[arg(long, value_name = "NODE")]
     data_node: Vec<NodeId>,
     /// Prefer the same node as this agent; may be repeated
     #[arg(long, value_name = "AGENT")]

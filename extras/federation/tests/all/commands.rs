@@ -16,7 +16,6 @@ fn sharded_seeds_accept_count_or_range() {
         |seeds: &[&str]| single_json_value(&[&sharded, seeds].concat())["coverage"]["events"].as_u64().unwrap();
     let second_seed = events(&["1..2"]);
     assert_eq!(events(&["2"]), events(&["0..1"]) + second_seed);
-    assert_eq!(events(&["1", "--first", "1"]), second_seed);
 }
 
 #[test]

@@ -85,7 +85,7 @@ pub struct Arguments {
     #[arg(long)]
     keep_going: bool,
     /// Time limit for shrinking the first failure; 0s disables shrinking [default: 30s, or 0s with --scenario]
-    #[arg(long, alias = "shrink", value_name = "DURATION",  value_parser = parse_duration)]
+    #[arg(long, value_name = "DURATION",  value_parser = parse_duration)]
     shrink_timeout: Option<TimeDelta>,
     /// Use the wall clock. Such a run cannot be reproduced or shrunk
     #[arg(long, conflicts_with = "shrink_timeout")]
@@ -94,7 +94,7 @@ pub struct Arguments {
     #[arg(long, value_name = "N", value_parser = integer::<usize>(1..=1_024))]
     jobs: Option<usize>,
     /// Directory for the journal and the shrunk scenario
-    #[arg(long, alias = "out", value_name = "DIR", default_value = "quorumscope-test")]
+    #[arg(long, value_name = "DIR", default_value = "quorumscope-test")]
     out_dir: PathBuf,
     /// Print one JSON object
     #[arg(long)]

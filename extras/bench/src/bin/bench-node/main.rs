@@ -91,7 +91,7 @@ struct Options {
     #[arg(long)]
     picture: Option<PathBuf>,
     /// Directory for the data; must be on the disk to measure
-    #[arg(long, alias = "folder", default_value_os_t = default_dir())]
+    #[arg(long, default_value_os_t = default_dir())]
     dir: PathBuf,
 }
 

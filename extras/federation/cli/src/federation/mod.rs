@@ -72,13 +72,13 @@ struct RunOptions {
     #[arg(long, value_name = "CASE", conflicts_with = "script", value_parser = integer::<usize>(1..=48))]
     kills: Option<usize>,
     /// Run this seed of `explore --multi-region`
-    #[arg(long, alias = "regions", conflicts_with_all = ["script", "kills", "sharded"])]
+    #[arg(long, conflicts_with_all = ["script", "kills", "sharded"])]
     multi_region: bool,
     /// Run this seed of `explore --sharded`
-    #[arg(long, alias = "shards", conflicts_with_all = ["script", "kills"])]
+    #[arg(long, conflicts_with_all = ["script", "kills"])]
     sharded: bool,
     /// Disable a rule; may be repeated
-    #[arg(long, alias = "without", value_name = "RULE", value_parser = parse_rule_name)]
+    #[arg(long, value_name = "RULE", value_parser = parse_rule_name)]
     rule_off: Vec<String>,
     /// Shrink the run first: drop steps that are not needed to reproduce the failure
     #[arg(long)]
@@ -90,20 +90,17 @@ struct ExploreOptions {
     /// Seeds to run: a range (end exclusive), or a count that starts at 0
     #[arg(long, value_name = "A..B|N", default_value = "0..1000", value_parser = parse_seeds)]
     seeds: Range<u64>,
-    /// An offset for the seeds. `--first A --seeds N` is the old spelling of a range
-    #[arg(long, hide = true, default_value = "0", value_parser = integer::<u64>(0..=1 << 53))]
-    first: u64,
     /// For each seed, kill the source or target of a migration at each step, and both at each pair of steps (48 cases)
     #[arg(long)]
     migration: bool,
     /// Run three or four regions under a global group
-    #[arg(long, alias = "regions", conflicts_with_all = ["migration", "sharded"])]
+    #[arg(long, conflicts_with_all = ["migration", "sharded"])]
     multi_region: bool,
     /// Check sharded keys, with ranges that split and move
-    #[arg(long, alias = "shards", conflicts_with = "migration")]
+    #[arg(long, conflicts_with = "migration")]
     sharded: bool,
     /// Disable a rule; may be repeated
-    #[arg(long, alias = "without", value_name = "RULE", value_parser = parse_rule_name)]
+    #[arg(long, value_name = "RULE", value_parser = parse_rule_name)]
     rule_off: Vec<String>,
     /// Number of threads [default: one per core]
     #[arg(long, value_name = "N", value_parser = integer::<usize>(1..=1_024))]
@@ -296,7 +293,7 @@ fn summarize_run<C, L>(report: &Report<impl Display, C, L>, mut counters: Vec<(S
 
 fn explore_seeds(explore: &ExploreOptions, format: Format) -> Result<ExitCode, Failure> {
     let cases = if explore.migration { generate::kills().count() as u64 } else { 1 };
-    let first_seed = explore.first + explore.seeds.start;
+    let first_seed = explore.seeds.start;
     let runs = (explore.seeds.end - explore.seeds.start) * cases;
     let seed_and_case = |run: u64| {
         let case = if explore.migration { Some((run % cases) as usize + 1) } else { None };

@@ -24,7 +24,7 @@ pub(super) struct File {
     pub agents_per_node: Option<Spanned<u32>>,
     pub regions: Vec<Spanned<Vec<SpannedString>>>,
     pub topology: Option<SpannedString>,
-    #[serde(rename = "rule-off", alias = "without")]
+    #[serde(rename = "rule-off")]
     pub disabled_rules: Vec<SpannedString>,
     pub until: Option<SpannedString>,
     pub agent: Vec<Spanned<Agent>>,

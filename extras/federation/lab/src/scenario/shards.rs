@@ -40,7 +40,7 @@ struct File {
     name: String,
     about: String,
     seed: Option<u64>,
-    #[serde(rename = "rule-off", alias = "without")]
+    #[serde(rename = "rule-off")]
     disabled_rules: Vec<SpannedString>,
     shards: Shards,
     step: Vec<Spanned<Step>>,

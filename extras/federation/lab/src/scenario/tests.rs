@@ -231,7 +231,7 @@ fn file_errors_give_position_and_hint() {
         ("nodes = 60\ntopology = 'mesh'", "line 2, column 12: a mesh can have at most 50"),
         ("script = 'host-lost'\nnodes = 9", "line 2, column 9: `script` defines its own cluster"),
         ("rule-off = ['all']", "line 1, column 13: unknown rule"),
-        ("without = ['all']", "line 1, column 12: unknown rule"),
+        ("rule-off = ['all']", "line 1, column 13: unknown rule"),
         ("regions = [['z1'], ['z1']]", "line 1, column 20: a region needs"),
         ("[[step]]\nat = '1.5ms'\nheal = true", "line 2, column 6: expected a time"),
         ("[[step]]\nat = '1s'\ncrash = 'n10'", "line 3, column 9: expected a node from n1 to n9"),

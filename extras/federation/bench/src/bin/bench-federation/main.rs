@@ -61,7 +61,7 @@ struct Options {
     #[arg(long, default_value_t = 20, value_parser = value_parser!(u16).range(1..=65))]
     thousands: u16,
     /// Parent of the data directories; must be on the disk to measure
-    #[arg(long, alias = "folder", default_value_os_t = std::env::temp_dir())]
+    #[arg(long, default_value_os_t = std::env::temp_dir())]
     dir: PathBuf,
 }
 
