@@ -38,7 +38,7 @@ export default {
       use: { viewport: { width: 1440, height: 900 }, colorScheme: "dark", launchOptions: SHORT_LIVED },
     }),
     project("element", "wasm/package/element/test", { fullyParallel: true }),
-    // The pages of the extras. A test in another project has the tag `@extras` if it needs such a page or command.
+    // The pages of the extras. `./test extras` runs this project.
     project("extras", "extras", { fullyParallel: true }),
     // These tests start their own browsers. Their nodes have real timeouts, so they must not compete for the CPU.
     project("tabs", "tests/tabs", { workers: 1 }),

@@ -58,8 +58,7 @@ function findCovered() {
 }
 
 for (const [address, arrange] of Object.entries(PAGES)) {
-  const tag = ["analysis.html", "map.html"].includes(address) ? "@extras" : [];
-  test(`the build badge covers no control of ${address}`, { tag }, async ({ lab, page }) => {
+  test(`the build badge covers no control of ${address}`, async ({ lab, page }) => {
     await lab.visit(address);
     await addBadge(page);
     await arrange(page);

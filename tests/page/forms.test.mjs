@@ -175,7 +175,7 @@ async function openMap(page, site) {
   await page.locator("#map[data-pace=paused]").waitFor();
 }
 
-test("the map queues a command with the current choices", { tag: "@extras" }, async ({ site, page }) => {
+test("the map queues a command with the current choices", async ({ site, page }) => {
   await openMap(page, site);
   const [first, second] = await page
     .locator("#rule option")
@@ -184,14 +184,14 @@ test("the map queues a command with the current choices", { tag: "@extras" }, as
   await expect(page.locator("#lesson .note b")).toHaveText(first);
 });
 
-test("the map keeps a partly typed seed", { tag: "@extras" }, async ({ site, page }) => {
+test("the map keeps a partly typed seed", async ({ site, page }) => {
   await openMap(page, site);
   await withoutRender(page, ["click", "without"], ["fill", "seed", "47"]);
   await page.locator("#lesson .note b").waitFor();
   await expect(page.locator("#seed")).toHaveValue("47");
 });
 
-test("the map keeps a choice when its options change", { tag: "@extras" }, async ({ site, page }) => {
+test("the map keeps a choice when its options change", async ({ site, page }) => {
   await openMap(page, site);
   const chosen = await page.evaluate(async () => {
     const { write } = await import("./map/dom.js");

@@ -139,9 +139,7 @@ test("a truncated link, no storage, a full room, a second tab, an expired invita
   await untilText(running, "#problem", /does not recognize this room/);
 });
 
-test("two relays share a room over NATS, and killing a relay or NATS loses no write", { tag: "@extras" }, async ({
-  site,
-}) => {
+test("two relays share a room over NATS, and killing a relay or NATS loses no write", async ({ site }) => {
   let nats = await site.nats();
   const relays = [await site.relay("--nats", nats.url), await site.relay("--nats", nats.url)];
   const host = await site.serve(["--class", "--seats", 3, "--relay", relays[0].url, "--relay-token-file", site.token]);

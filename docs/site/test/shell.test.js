@@ -103,7 +103,7 @@ onScreens([PHONE], () => {
   });
 });
 
-test("laboratory, log viewer and map share playback controls and shortcuts", { tag: "@extras" }, async ({ page }) => {
+test("laboratory, log viewer and map share playback controls and shortcuts", async ({ page }) => {
   await page.goto("#laboratory");
   await page.locator("[data-node]").first().waitFor();
   const { width, height } = await page.locator(".stage").boundingBox();
@@ -146,7 +146,7 @@ test("laboratory, log viewer and map share playback controls and shortcuts", { t
   expect(bars).toEqual([bars[1].slice(1, -1), bars[1], bars[1]]);
 });
 
-test("the map handles a key pressed during cluster startup", { tag: "@extras" }, async ({ page }) => {
+test("the map handles a key pressed during cluster startup", async ({ page }) => {
   await page.goto("map.html");
   const clock = page.locator("[data-pace=paused] .clock b");
   const start = await clock.textContent();

@@ -50,7 +50,6 @@ fn page_path() -> std::path::PathBuf {
 }
 
 #[test]
-#[ignore = "starts the executable"]
 fn documented_fault_matrix_is_complete_and_passing() {
     let page = fs::read_to_string(page_path()).unwrap();
     assert!(page.contains(&format!("| | {} |", FAULTS.map(|(fault, _)| fault).join(" | "))));
@@ -65,6 +64,7 @@ fn documented_fault_matrix_is_complete_and_passing() {
 
 #[test]
 #[cfg(target_os = "linux")] // It needs LD_PRELOAD.
+#[ignore = "starts the executable"]
 fn keys_expire_after_restart_corrects_clocks() {
     cells::clocks_corrected_at_restart("raft");
 }
