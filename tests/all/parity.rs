@@ -69,7 +69,7 @@ fn replay_in_package(platform: &str) {
     let file = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("golden-{platform}.json"));
     std::fs::write(&file, json!({ "scenarios": scenarios }).to_string()).unwrap();
 
-    let script = root.join("wasm/package/bench/replay.mjs");
+    let script = root.join("tests/golden/replay.mjs");
     let output = Command::new("node").arg(script).arg(platform).arg(file).output().unwrap();
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     let replay: Value = serde_json::from_slice(&output.stdout).unwrap();

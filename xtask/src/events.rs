@@ -115,7 +115,7 @@ fn run_natively(binary: &Path, scenarios: &Path) -> Result<Value> {
 
 /// Runs the scenarios of a file in the package, under Node or in Chromium.
 fn run_in_package(platform: &str, scenarios: &Path) -> Result<Value> {
-    json_output(Command::new("node").arg(package::sources().join("bench/replay.mjs")).arg(platform).arg(scenarios))
+    json_output(Command::new("node").arg(paths::root().join("tests/golden/replay.mjs")).arg(platform).arg(scenarios))
 }
 
 /// Has `binary` generate the scenarios for the first `seeds` seeds, and returns the path of the resulting file.

@@ -1,6 +1,6 @@
 // Measures the laboratory's script time per frame, with one run and with two. Run it after `cargo xtask page`:
 //
-//     node wasm/package/bench/frames.mjs [--old FOLDER] [--rounds 5] [--frames 400] [--only TEXT]
+//     node extras/bench/node/frames.mjs [--old FOLDER] [--rounds 5] [--frames 400] [--only TEXT]
 //
 // `--old` is the directory of a baseline build. All variants play the same link and are interleaved in each round, so
 // background load affects them equally.
@@ -9,7 +9,7 @@ import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
 
-import { DIST, launch, newTab, serve } from "../element/test/harness.mjs";
+import { DIST, launch, newTab, serve } from "../../../wasm/package/element/test/harness.mjs";
 
 /** Pairs of a built-in scenario and the view to show it in. */
 const CASES = [

@@ -1,12 +1,12 @@
 // Runs scenarios with the built package and prints their digests, event counts and durations as JSON.
 //
-//     node wasm/package/bench/replay.mjs node|chromium FILE
+//     node tests/golden/replay.mjs node|chromium FILE
 //
 // FILE holds `{ "scenarios": [TOML…], "warmUp": N }`. `cargo xtask bench-events` and the parity test call this script.
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
-import { ROOT, launch, serve } from "../element/test/harness.mjs";
+import { ROOT, launch, serve } from "../../wasm/package/element/test/harness.mjs";
 
 const PACKAGE = join(ROOT, "target/package");
 

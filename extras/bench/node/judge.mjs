@@ -1,10 +1,10 @@
 // Measures how long the page takes to judge the logs of the Raft paper's Figures 7 and 8. Run it after `cargo xtask page`:
 //
-//     node wasm/package/bench/judge.mjs
+//     node extras/bench/node/judge.mjs
 //
 // Each time lasts from a click until the next frame. The page does not respond in between.
 
-import { DIST, launch, newTab, serve } from "../element/test/harness.mjs";
+import { DIST, launch, newTab, serve } from "../../../wasm/package/element/test/harness.mjs";
 
 /** Pairs of a paper's run and one of its stages. */
 const CASES = [
