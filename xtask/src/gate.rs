@@ -72,6 +72,7 @@ const ALL: &[Step] = &[
 /// The extras' tests for which the gate has no time.
 const EXTRAS: &[Step] = &[
     step("extras-native", Lane::RealTime, "the extras' native tests pass", test_extras),
+    step("extras-doctests", Lane::RealTime, "the extras' doctests pass", native::run_all_doctests),
     step("extras-browser", Lane::RealTime, "the log viewer and the map work in Chromium", test_extra_pages),
     step("extras-wasm", Lane::RealTime, "the federation gives the same runs in wasm", test_federation_in_wasm),
     step("extras-bench", Lane::RealTime, "the benchmarks pass clippy and their tests", test_benchmarks),
@@ -202,7 +203,7 @@ const DENY_WARNINGS: [&str; 3] = ["--", "-D", "warnings"];
 fn clippy() -> Result<()> {
     let mut command = paths::cargo(&["clippy", "--all-targets"]);
     paths::run(command.args(LINT_OPTIONS).args(features::WHOLE_WORKSPACE).args(DENY_WARNINGS))?;
-    for selection in [&["--bin=quorumscope"][..], &features::MINIMAL_LIBRARY] {
+    for selection in [&["--bin=quorumscope", "--test=commands"][..], &features::MINIMAL_LIBRARY] {
         paths::run(paths::cargo(&["clippy", "--locked", "--profile=sweep"]).args(selection).args(DENY_WARNINGS))?;
     }
     Ok(())
@@ -221,7 +222,9 @@ fn clippy_wasm() -> Result<()> {
         "quorumscope-federation-lab",
     ];
     let mut command = paths::cargo(&["clippy", "--locked", "--target", "wasm32-unknown-unknown"]);
-    command.args(crates.iter().flat_map(|name| ["-p", name])).args(DENY_WARNINGS);
+    command.args(crates.iter().flat_map(|name| ["-p", name]));
+    // The other tests are native.
+    command.args(["--lib", "--bins", "--test=node", "--test=browser"]).args(DENY_WARNINGS);
     paths::run(&mut command)
 }
 

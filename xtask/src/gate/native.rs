@@ -64,7 +64,18 @@ pub fn run_tests(profile: &str, packages: Packages) -> Result<()> {
 
 /// Runs the doctests of the default members, which nextest cannot.
 pub fn run_doctests() -> Result<()> {
-    paths::run(paths::cargo(&["test", "--locked", "--doc", "--no-fail-fast"]).args(OPTIONS))
+    paths::run(&mut doctest_command())
+}
+
+/// Runs the doctests of all members. Selecting only the extras would compile their dependencies with other features.
+pub fn run_all_doctests() -> Result<()> {
+    paths::run(doctest_command().args(features::WHOLE_WORKSPACE))
+}
+
+fn doctest_command() -> Command {
+    let mut command = paths::cargo(&["test", "--locked", "--doc", "--no-fail-fast"]);
+    command.args(OPTIONS);
+    command
 }
 
 fn install_nextest() -> Result<()> {

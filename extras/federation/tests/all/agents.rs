@@ -23,6 +23,7 @@ fn delete_on_terminal(keyboard_input: &str, options: &[&str]) -> Output {
 }
 
 #[test]
+#[ignore = "starts the executable"]
 fn delete_on_terminal_requires_confirmation() {
     // \x04 is Ctrl-D, the end of input.
     for (keyboard_input, code) in [("y\n", 3), ("Yes\n", 3), ("n\n", 1), ("\n", 1), ("\x04", 1)] {
@@ -33,6 +34,7 @@ fn delete_on_terminal_requires_confirmation() {
 }
 
 #[test]
+#[ignore = "starts the executable"]
 fn delete_skips_prompt_with_yes_or_without_terminal() {
     for output in [delete_on_terminal("n\n", &["--yes"]), quorumscope(&DELETE_ARGUMENTS)] {
         assert_eq!(output.status.code(), Some(3), "{output:?}");

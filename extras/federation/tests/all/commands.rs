@@ -3,6 +3,7 @@
 use quorumscope_harness::command::{expect_error, json_lines, lossy_text, quorumscope, single_json_value, test_dir};
 
 #[test]
+#[ignore = "starts the executable"]
 fn rules_and_slots_print_json() {
     assert!(json_lines(&["federation", "rules"], 0).iter().any(|rule| rule["name"] == "fence-records"));
     let slot = lossy_text(&quorumscope(&["shards", "slot", "x"]).stdout);
@@ -10,6 +11,7 @@ fn rules_and_slots_print_json() {
 }
 
 #[test]
+#[ignore = "starts the executable"]
 fn sharded_seeds_accept_count_or_range() {
     let sharded = ["federation", "explore", "--sharded", "--seeds"];
     let events =
@@ -19,6 +21,7 @@ fn sharded_seeds_accept_count_or_range() {
 }
 
 #[test]
+#[ignore = "starts the executable"]
 fn federation_run_json_reports_violation() {
     assert!(single_json_value(&["federation", "run", "zone-first"])["violation"].is_null());
     let failed_run = json_lines(&["federation", "run", "zone-first", "--rule-off", "zone-first"], 1);
@@ -27,6 +30,7 @@ fn federation_run_json_reports_violation() {
 }
 
 #[test]
+#[ignore = "starts the executable"]
 fn join_without_config_suggests_add_node() {
     let config = test_dir("join").join("node.toml").display().to_string();
     let line = expect_error(&["federation", "join", "--config", &config, "--invitation", "invitation"]);
@@ -34,6 +38,7 @@ fn join_without_config_suggests_add_node() {
 }
 
 #[test]
+#[ignore = "starts the executable"]
 fn federation_survives_leader_crash_during_migration() {
     let scenario = concat!(env!("CARGO_MANIFEST_DIR"), "/../../analyzer/samples/pasted/federation-leader.toml");
     let output = quorumscope(&["federation", "run", scenario]);

@@ -29,6 +29,7 @@ fn run_for_json(command: &mut Command) -> Value {
 }
 
 #[test]
+#[ignore = "starts the executable"]
 fn analyze_reads_directories_recursively() {
     let root = test_dir("analyze-dir");
     let logs = ["e1", "e2", "e3"].map(|name| format!("etcd-server-{name}.log"));
@@ -43,6 +44,7 @@ fn analyze_reads_directories_recursively() {
 }
 
 #[test]
+#[ignore = "starts the executable"]
 fn analyze_reads_stdin_and_saved_json() {
     let from_stdin = run_for_json(analyze_command().stdin(File::open(sample_path("etcd-server-e1.log")).unwrap()));
     assert_eq!(from_stdin["files"][0], "standard input");
@@ -52,11 +54,13 @@ fn analyze_reads_stdin_and_saved_json() {
 }
 
 #[test]
+#[ignore = "starts the executable"]
 fn analyze_exits_with_1_on_violation() {
     assert_eq!(quorumscope(&["analyze", &sample_path("tlc-two-leaders.json")]).status.code(), Some(1));
 }
 
 #[test]
+#[ignore = "starts the executable"]
 fn analyze_rejects_invalid_input() {
     assert!(expect_error(&["analyze", "nowhere.log"]).contains("no such file"));
     assert!(expect_error(&["analyze", &test_dir("open-empty").display().to_string()]).contains("contains no files"));
@@ -69,6 +73,7 @@ fn analyze_rejects_invalid_input() {
 }
 
 #[test]
+#[ignore = "starts the executable"]
 fn analyze_suggests_sample_for_near_miss() {
     for typo in ["etcd-slow", "etcd-slow-dsik"] {
         assert!(
@@ -82,6 +87,7 @@ fn analyze_suggests_sample_for_near_miss() {
 }
 
 #[test]
+#[ignore = "starts the executable"]
 fn file_takes_precedence_over_sample() {
     let dir = test_dir("shadowed-sample");
     fs::write(dir.join("etcd-slow-disk"), "neither a scenario nor a log").unwrap();
@@ -90,6 +96,7 @@ fn file_takes_precedence_over_sample() {
 }
 
 #[test]
+#[ignore = "starts the executable"]
 fn what_if_prints_runnable_scenario() {
     let scenario = test_dir("what-if").join("scenario.toml");
     fs::write(&scenario, quorumscope(&["analyze", &sample_path("etcd-server-e1.log"), "--what-if", "end"]).stdout)
@@ -99,6 +106,7 @@ fn what_if_prints_runnable_scenario() {
 }
 
 #[test]
+#[ignore = "starts the executable"]
 fn converted_file_can_be_analyzed() {
     let out = test_dir("convert").join("analysis.json").display().to_string();
     let log = sample_path("etcd-server-e1.log");
@@ -111,6 +119,7 @@ fn converted_file_can_be_analyzed() {
 }
 
 #[test]
+#[ignore = "starts the executable"]
 fn web_server_rejects_foreign_host_header() {
     let page_dir = test_dir("open-page");
     fs::write(page_dir.join("analysis.html"), "").unwrap();
@@ -134,6 +143,7 @@ fn web_server_rejects_foreign_host_header() {
 }
 
 #[test]
+#[ignore = "starts the executable"]
 fn unreachable_watch_fails_without_leaking_password() {
     let output = quorumscope(&["watch", "etcd", "http://root:secret@127.0.0.1:1", "http://127.0.0.1:2"]);
     let line = lossy_text(&output.stderr);

@@ -13,6 +13,7 @@ fn write_file(name: &str, content: impl AsRef<[u8]>) -> String {
 }
 
 #[test]
+#[ignore = "starts the executable"]
 fn first_line_and_exit_code_give_verdict() {
     let itf = fs::read_to_string(sample_path("pasted/counterexample.itf.json")).unwrap();
     let itf_with_status = |name, meta| write_file(name, itf.replace(r#""status": "violation""#, meta));
@@ -57,6 +58,7 @@ fn first_line_and_exit_code_give_verdict() {
 }
 
 #[test]
+#[ignore = "starts the executable"]
 fn report_prints_violation_before_tables() {
     for name in ["tlc-two-leaders.json", "tlc-lasso.json", "porcupine-data.json"] {
         let report = lossy_text(&quorumscope(&["analyze", "--report", &sample_path(name)]).stdout);
@@ -65,6 +67,7 @@ fn report_prints_violation_before_tables() {
 }
 
 #[test]
+#[ignore = "starts the executable"]
 fn unsupported_file_error_gives_format_and_remedy() {
     for (path, format_name, remedy) in [
         (sample_path("pasted/refused-tlc.txt"), "TLC's text", "-dumpTrace json"),
@@ -90,6 +93,7 @@ fn unsupported_file_error_gives_format_and_remedy() {
 }
 
 #[test]
+#[ignore = "starts the executable"]
 fn ccf_script_with_default_pre_vote_passes() {
     let converted = quorumscope(&["trace", "convert", &sample_path("pasted/ccf-pre-vote"), "--format", "scenario"]);
     assert!(lossy_text(&converted.stderr).contains("it depends on pre-votes"), "{converted:?}");

@@ -111,6 +111,7 @@ fn starter_passes_alone_but_fails_in_cluster() {
 }
 
 #[test]
+#[ignore = "starts the executable"]
 fn real_time_run_has_no_digest() {
     let (code, report) =
         run_test_command("own-real", "--real-time --nodes 2 --until 1s --seed 1", &["node", &node_script("store.mjs")]);
@@ -118,6 +119,7 @@ fn real_time_run_has_no_digest() {
 }
 
 #[test]
+#[ignore = "starts the executable"]
 fn error_identifies_misbehaving_node() {
     let unflushed = "import sys; out = open(1, 'w', closefd=False); out.write('late'); sys.stdin.read(); out.flush()";
     let message_flood = r#"yes '{"src":"n0","dest":"n0","body":{}}'"#;
@@ -148,6 +150,7 @@ fn busy_loop_ends_the_run() {
 }
 
 #[test]
+#[ignore = "starts the executable"]
 fn killed_command_leaves_no_orphans() {
     for options in [&[][..], &["--real-time"]] {
         // The node's child holds a named pipe open, so the pipe ends when the child does.
@@ -170,6 +173,6 @@ fn mit_adapter_passes_its_go_tests() {
     let mut go = Command::new("go");
     go.args(["test", "-count=1", "./..."]).env("CGO_ENABLED", "0");
     go.current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../../../docs/tutorials/mit-6.5840"));
-    let output = go.output().expect("Go is installed; ./test tests installs it");
+    let output = go.output().expect("Go is installed; `./test extras` installs it");
     assert!(output.status.success(), "{}{}", lossy_text(&output.stdout), lossy_text(&output.stderr));
 }
