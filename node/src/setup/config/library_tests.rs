@@ -218,6 +218,15 @@ fn application_file_rejects_every_server_key() {
 }
 
 #[test]
+fn environment_sets_manual_activation() {
+    let dir = tempfile::tempdir().unwrap();
+    Config::generate(&dir, &ClusterPlan::default()).unwrap();
+    let variable = ("QUORUMSCOPE_NODE_MANUAL_ACTIVATION".into(), "true".into());
+    let config = Config::load_with(dir.path().join("n1/node.toml"), [variable]).unwrap();
+    assert!(config.node.manual_activation);
+}
+
+#[test]
 fn relay_section_is_read_and_checked() {
     const TOKEN: &str = "0123456789abcdef";
     let library_dir = tempfile::tempdir().unwrap();

@@ -17,13 +17,16 @@ const SECTIONS: [&str; 8] =
     ["cluster", "node", "consensus", "credentials", "federation.tls", "federation.security", "telemetry", "relay"];
 
 /// The keys whose overrides are TOML values. All other overrides are plain text.
-const NON_TEXT_KEYS: [&str; 10] = [
+const NON_TEXT_KEYS: [&str; 13] = [
     "allow_faults",
     "api",
+    "manual_activation",
     "max_format",
     "member",
+    "restored_us",
     "sample_one_in",
     "segment_bytes",
+    "shards",
     "signed_writes_only",
     "signers",
     "snapshot_bytes",
