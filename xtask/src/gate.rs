@@ -229,7 +229,7 @@ fn clippy_wasm() -> Result<()> {
 }
 
 fn check_docs() -> Result<()> {
-    let mut command = paths::cargo(&["doc", "--no-deps"]);
+    let mut command = paths::cargo(&["doc", "--no-deps", "--keep-going"]);
     paths::run(command.args(LINT_OPTIONS).args(features::WHOLE_WORKSPACE).env("RUSTDOCFLAGS", "-D warnings"))
 }
 

@@ -29,7 +29,7 @@ pub fn client_file(dir: &Path, regions: &Regions, node: NodeId) -> PathBuf {
 /// Issues a token signed with the token key in `dir`. An empty `prefixes` grants access to all keys.
 ///
 /// # Errors
-/// Fails if `dir` was not created by [`generate`], the subject is invalid, the lifetime is under a second, or the token
+/// Fails if `dir` was not created by [`generate`](super::generate), the subject is invalid, the lifetime is under a second, or the token
 /// would be too large.
 pub fn issue_token(
     dir: &Path,
