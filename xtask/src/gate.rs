@@ -19,7 +19,7 @@ use std::{env, fs, thread};
 /// A sequence of steps. `Native` and `Wasm` run in parallel. `Background` follows `Native`, and `RealTime` follows both.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Lane {
-    /// Short checks, native builds and their lints. They share a build directory, which cargo locks.
+    /// Short checks and the optimised native builds. They share a build directory, which cargo locks.
     Native,
     /// The wasm builds, which often use only one core.
     Wasm,
@@ -47,22 +47,22 @@ const ALL: &[Step] = &[
     step("licences", Lane::Native, "every dependency's licence is allowed", licences::check),
     step("build", Lane::Native, "the native tests build", native::build_tests),
     step("doctests", Lane::Native, "the examples in the API documentation work", native::run_doctests),
-    step("clippy", Lane::Native, "clippy passes for the native target", clippy),
-    step("docs", Lane::Native, "the API documentation builds without warnings", check_docs),
     step("format", Lane::Wasm, "the code is formatted", check_format),
     step("page", Lane::Wasm, "the page builds within its size budget", check_page_size),
     step("package", Lane::Wasm, "the npm package builds and works in Node", package::test),
     step("js", Lane::Wasm, "the JavaScript passes Biome and tsc", check_javascript),
+    step("wasm-node", Lane::Background, "the wasm tests pass in Node", test_wasm_in_node),
+    step("template", Lane::Background, "a copy of the template passes in Node, and finds bugs", template::test_in_node),
     step("simulation", Lane::Background, "the native tests in virtual time pass", || {
         native::run_tests("simulation", Packages::Default)
     }),
-    step("wasm-node", Lane::Background, "the wasm tests pass in Node", test_wasm_in_node),
-    step("template", Lane::Background, "a copy of the template passes in Node, and finds bugs", template::test_in_node),
+    step("clippy", Lane::Background, "clippy passes for the native target", clippy),
+    step("docs", Lane::Background, "the API documentation builds without warnings", check_docs),
     step("clippy-wasm", Lane::Background, "clippy passes for wasm", clippy_wasm),
     step("nodes", Lane::RealTime, "nodes, relays and the command line work", test_nodes),
+    step("tabs", Lane::RealTime, "browser tabs work as nodes in Chromium and Firefox", test_tabs),
     step("browser", Lane::RealTime, "the main page works in Chromium", test_page),
     step("element", Lane::RealTime, "figures work in Chromium", test_element),
-    step("tabs", Lane::RealTime, "browser tabs work as nodes in Chromium and Firefox", test_tabs),
     step("site", Lane::RealTime, "the documentation site and its examples work", test_site),
     step("run", Lane::RealTime, "./run switches servers, resumes and reports failures", test_run_script),
     step("wasm-browser", Lane::RealTime, "the wasm tests pass in headless Chromium", test_wasm_in_browser),
@@ -193,9 +193,8 @@ fn check_javascript() -> Result<()> {
     lint.and(types)
 }
 
-/// The options of clippy and rustdoc. With the profile of the tests, they reuse its procedural macros and C libraries.
-const LINT_OPTIONS: [&str; 3] =
-    ["--locked", "--profile=sweep", "--features=quorumscope/extras,xtask/bindgen,xtask/run"];
+/// The options of clippy and rustdoc. With the profile of the tests, they would lock its directory while tests need it.
+const LINT_OPTIONS: [&str; 2] = ["--locked", "--features=quorumscope/extras,xtask/bindgen,xtask/run"];
 
 const DENY_WARNINGS: [&str; 3] = ["--", "-D", "warnings"];
 
@@ -204,7 +203,7 @@ fn clippy() -> Result<()> {
     let mut command = paths::cargo(&["clippy", "--all-targets"]);
     paths::run(command.args(LINT_OPTIONS).args(features::WHOLE_WORKSPACE).args(DENY_WARNINGS))?;
     for selection in [&["--bin=quorumscope", "--test=commands"][..], &features::MINIMAL_LIBRARY] {
-        paths::run(paths::cargo(&["clippy", "--locked", "--profile=sweep"]).args(selection).args(DENY_WARNINGS))?;
+        paths::run(paths::cargo(&["clippy", "--locked"]).args(selection).args(DENY_WARNINGS))?;
     }
     Ok(())
 }
