@@ -15,7 +15,6 @@ use quorumscope_node::testing::{DiskStateMachineTest, Rng};
 use quorumscope_node::{DiskResult, DiskStateMachine as _, ProtocolKind};
 
 #[test]
-#[ignore = "starts the executable"]
 fn sqlite_passes_test_kit() {
     let command = |rng: &mut Rng| "a".repeat(rng.below(1_000) as usize);
     let all_documents = |archive: &archive::Archive| -> DiskResult<Vec<(i64, String)>> {
@@ -26,14 +25,14 @@ fn sqlite_passes_test_kit() {
 }
 
 #[test]
-#[ignore = "starts the executable"]
+#[ignore = "runs nodes in processes for many seconds"]
 fn sqlite_survives_kills_under_raft() -> DiskResult {
     child::run_if_requested()?;
     scenarios::survive_kills(ProtocolKind::Raft, 7)
 }
 
 #[test]
-#[ignore = "starts the executable"]
+#[ignore = "runs nodes in processes for many seconds"]
 fn sqlite_survives_kills_under_paxos() -> DiskResult {
     child::run_if_requested()?;
     scenarios::survive_kills(ProtocolKind::Paxos, 7)
@@ -41,7 +40,7 @@ fn sqlite_survives_kills_under_paxos() -> DiskResult {
 
 /// The database is larger than both the limit on memory and the limit on what a restart reads.
 #[test]
-#[ignore = "starts the executable"]
+#[ignore = "runs nodes in processes for many seconds"]
 fn sqlite_state_stays_out_of_memory() -> DiskResult {
     child::run_if_requested()?;
     scenarios::measure_memory(ProtocolKind::Raft, 140, scenarios::DEFAULT_ROW_BYTES)
@@ -49,7 +48,6 @@ fn sqlite_state_stays_out_of_memory() -> DiskResult {
 
 /// Migration tools keep the version of the schema there.
 #[test]
-#[ignore = "starts the executable"]
 fn sqlite_sync_keeps_user_version() -> DiskResult {
     let dir = tempfile::tempdir()?;
     let archive = archive::Archive::open(dir.path())?;

@@ -89,7 +89,7 @@ impl Cluster {
 
         let mut command = Command::new(std::env::current_exe()?);
         // In a test executable, the arguments select the current test, which then runs the node.
-        command.args(std::thread::current().name()).args(["--exact", "--nocapture"]);
+        command.args(std::thread::current().name()).args(["--exact", "--include-ignored", "--nocapture"]);
         command.env(SETTINGS_VARIABLE, serde_json::to_string(&settings)?).stdin(Stdio::piped()).stdout(Stdio::piped());
         let mut process = command.spawn()?;
 
