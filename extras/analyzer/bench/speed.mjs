@@ -60,7 +60,9 @@ function compare(binary, baseline, dir, distinct) {
   const logs = readdirSync(dir).flatMap((name) => (name.endsWith(".log") ? [join(dir, name)] : []));
   const megabytes = logs.reduce((sum, log) => sum + statSync(log).size, 0) / 1e6;
   const programs = baseline ? [binary, resolve(baseline)] : [binary];
-  const rounds = Array.from({ length: ROUNDS }, () => programs.map((it) => measure([it, "analyze", "--json", ...logs])));
+  const rounds = Array.from({ length: ROUNDS }, () =>
+    programs.map((it) => measure([it, "analyze", "--json", ...logs])),
+  );
   const median = (index) => rounds.map((round) => round[index]).sort((a, b) => a.seconds - b.seconds)[ROUNDS >> 1];
   const ours = median(0);
   const jq = measure(["jq", "-cR", FILTER, ...logs]);
