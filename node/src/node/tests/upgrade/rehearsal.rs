@@ -212,7 +212,9 @@ async fn forgetful_conversion_loses_no_command() {
         }
         let nodes = upgrade_all::<New<TO_OLD_FORGETS>>(&mut cluster, protocol).await;
         wait_for_status(&nodes[0], |status| status.ready_version == Some(2)).await;
-        nodes[0].propose(7).await.unwrap();
+        let index = nodes[0].propose(7).await.unwrap().index;
+        // The response can arrive before this node reports the entry as applied, and a snapshot would then omit it.
+        wait_for_status(&nodes[0], |status| status.applied_index >= index).await;
         if protocol.is_byzantine() {
             assert_eq!(nodes[1].activate_version().await, Ok(false));
         } else {
