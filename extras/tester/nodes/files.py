@@ -1,6 +1,6 @@
 """The node of raft.py, which first writes some files. After a restart, it lists their sectors on stderr.
 
-    python3 files.py methods|links|outside|lock-file OUTSIDE_DIRECTORY
+    python3 files.py methods|links|outside|scratch|lock-file|write-WAY OUTSIDE_DIRECTORY
 
 Each sector is filled with one letter: o for old data, and n for new data.
 """
@@ -10,6 +10,7 @@ import json
 import mmap
 import os
 import sys
+import tempfile
 import threading
 import time
 from pathlib import Path
@@ -86,11 +87,48 @@ def sync_outside(outside):
     os.fsync(os.open(outside / "file", os.O_RDONLY))
 
 
+def scratch(outside):
+    """Writes outside the directory, but leaves nothing there."""
+    with tempfile.NamedTemporaryFile(dir=outside) as file:
+        Path(file.name).write_bytes(NEW)
+    with tempfile.TemporaryFile(dir=outside) as file:
+        file.write(NEW)
+    Path(os.devnull).write_bytes(NEW)
+    Path("/dev/stderr").write_text("")
+
+
+def write_outside(way, outside):
+    """Writes the file `state` outside the directory, and never syncs it."""
+    state = outside / "state"
+    if way == "absolute":
+        state.write_bytes(NEW)
+    elif way == "home":
+        Path("~/state").expanduser().write_bytes(NEW)
+    elif way == "temporary":
+        Path(tempfile.gettempdir(), "state").write_bytes(NEW)
+    elif way == "relative":
+        Path(os.path.relpath(state)).write_bytes(NEW)
+    elif way == "descriptor":
+        os.write(os.open("state", os.O_RDWR | os.O_CREAT, dir_fd=os.open(outside, os.O_RDONLY)), NEW)
+    elif way == "exclusive":
+        os.write(os.open(state, os.O_WRONLY | os.O_CREAT | os.O_EXCL), NEW)
+    elif way == "symlink":
+        os.symlink(state, "link")
+        Path("link").write_bytes(NEW)
+    elif way == "rename":
+        Path("temporary").write_bytes(NEW)
+        os.rename("temporary", state)
+    elif way == "shell":
+        os.system(f"echo n >> '{state}'")
+
+
 if sys.argv[1] == "lock-file":
     open("lock", "x").close()
+elif sys.argv[1].startswith("write-"):
+    write_outside(sys.argv[1].removeprefix("write-"), Path(sys.argv[2]))
 elif os.listdir():
     sectors = {str(path): path.read_text()[::SECTOR] for path in Path().rglob("*") if path.is_file()}
     print(json.dumps(sectors), file=sys.stderr)
 else:
-    {"methods": methods, "links": links, "outside": sync_outside}[sys.argv[1]](Path(sys.argv[2]))
+    {"methods": methods, "links": links, "outside": sync_outside, "scratch": scratch}[sys.argv[1]](Path(sys.argv[2]))
 raft.serve(raft.Raft(set()))

@@ -10,6 +10,7 @@ use std::io::{self, Read as _, Write as _};
 use std::os::unix::process::CommandExt as _;
 use std::process::{ChildStderr, ChildStdin, ChildStdout, Command, Stdio};
 
+use nix::libc;
 use nix::sys::personality::{self, Persona};
 use nix::sys::ptrace::{self, Options};
 use nix::unistd::Pid;
@@ -20,6 +21,7 @@ use seccompiler::{
     BpfProgram, SeccompAction, SeccompCmpArgLen, SeccompCmpOp, SeccompCondition, SeccompFilter, SeccompRule, TargetArch,
 };
 
+use super::outside::{OPEN_SYSCALLS, PATH_SYSCALLS};
 use super::sync::WRITE_SYSCALLS;
 use super::syscalls::TRAPPED_SYSCALLS;
 use super::{Disk, SupervisedNode};
@@ -99,6 +101,18 @@ fn build_seccomp_filter(traps_writes: bool) -> Result<BpfProgram, seccompiler::B
     if traps_writes {
         for call in WRITE_SYSCALLS {
             rules.insert(call, vec![is_other_descriptor.clone()]);
+        }
+        for call in PATH_SYSCALLS {
+            rules.insert(call, Vec::new());
+        }
+        // An interpreter opens hundreds of files for reading when it starts.
+        for (call, flags_position) in OPEN_SYSCALLS {
+            let has_flag = |flag: i32| {
+                let is_set = SeccompCmpOp::MaskedEq(flag as u64);
+                let condition = SeccompCondition::new(flags_position, SeccompCmpArgLen::Dword, is_set, flag as u64)?;
+                SeccompRule::new(vec![condition])
+            };
+            rules.insert(call, vec![has_flag(libc::O_WRONLY)?, has_flag(libc::O_RDWR)?]);
         }
     }
     SeccompFilter::new(rules, SeccompAction::Allow, SeccompAction::Trace(0), TargetArch::x86_64)?.try_into()

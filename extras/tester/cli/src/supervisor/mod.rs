@@ -3,7 +3,7 @@
 //! The program runs under ptrace. A seccomp filter traps each system call that reads a clock, blocks or requests random
 //! bytes, and `syscalls` emulates it. Only one thread runs at a time, until it would block. A step ends when all
 //! threads of all the node's processes are blocked. Read `launch` for how a node starts, then `tree` for scheduling.
-//! `sync` and `disk` emulate the loss of unsynced data.
+//! `sync` and `disk` emulate the loss of unsynced data, and `outside` detects the files that they cannot cover.
 //!
 //! This is not a sandbox: every other system call reaches the kernel. Threads are never preempted, so races between
 //! them are not detected.
@@ -11,6 +11,7 @@
 mod disk;
 mod launch;
 mod memory;
+mod outside;
 mod sync;
 mod syscalls;
 mod tree;
@@ -68,6 +69,7 @@ impl SupervisedNode {
         loop {
             let next_deadline = self.tree.run_until_idle(now)?;
             if !self.write_pending_input() {
+                self.tree.check_new_outside_files()?;
                 return Ok(next_deadline);
             }
         }

@@ -14,6 +14,7 @@ use nix::libc;
 use quorumscope_maelstrom::{CrashMode, NodeFailure, SYNC_TIME};
 use rustix::fs::{OFlags, fcntl_getfl, fstat, tell};
 
+use super::outside::outside_failure;
 use super::syscalls::Reply;
 use super::tree::ProcessTree;
 use super::wait::{Thread, Wait};
@@ -119,11 +120,7 @@ impl ProcessTree {
         } else if !metadata.is_file() || metadata.nlink() == 0 || disk.mode == CrashMode::None {
             Some(Reply::Pass)
         } else {
-            Some(Reply::Fail(NodeFailure::Inconclusive(format!(
-                "syncs {}, which is outside its working directory. Crashes do not affect that file, and other runs \
-                 share it. Store all state under relative paths",
-                target.display()
-            ))))
+            Some(Reply::Fail(outside_failure("syncs", &target)))
         }
     }
 

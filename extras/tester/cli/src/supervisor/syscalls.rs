@@ -11,6 +11,7 @@ use rustix::fs::{FileType, OFlags, fcntl_getfl, fstat, major, minor};
 use rustix::time::{Itimerspec, TimerfdTimerFlags, Timespec, timerfd_settime};
 
 use super::memory::Memory;
+use super::outside::PATH_SYSCALLS;
 use super::sync::WRITE_SYSCALLS;
 use super::tree::ProcessTree;
 use super::wait::{Thread, Wait};
@@ -190,6 +191,8 @@ impl ProcessTree {
             libc::SYS_msync => self.on_msync(thread, arg0, arg2 as i32),
             libc::SYS_sync | libc::SYS_syncfs => self.on_sync_all(),
             call if WRITE_SYSCALLS.contains(&call) => self.on_write(thread)?,
+            libc::SYS_open | libc::SYS_openat => self.on_path_syscall(thread)?,
+            call if PATH_SYSCALLS.contains(&call) => self.on_path_syscall(thread)?,
             // Asynchronous I/O would bypass the supervisor. Runtimes such as libuv fall back to threads.
             libc::SYS_io_uring_setup | libc::SYS_io_setup => return Err(Errno::ENOSYS),
             libc::SYS_getrandom => Reply::Return(self.fill_random(memory, arg0, arg1)?),

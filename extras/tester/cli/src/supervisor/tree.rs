@@ -3,9 +3,10 @@
 //! Threads run in the order in which they stopped, so the schedule depends only on the program and its input.
 
 use std::cell::RefCell;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io;
 use std::os::fd::OwnedFd;
+use std::path::PathBuf;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Instant;
@@ -65,6 +66,8 @@ pub struct ProcessTree {
     pub disk: Rc<RefCell<Disk>>,
     /// Whether a sync has begun in the current step.
     pub began_sync: bool,
+    /// The files that the current step has created outside the node's directory.
+    pub new_outside_files: BTreeSet<PathBuf>,
     /// The write that the running thread executes before its next stop.
     sync_write: Option<SyncWrite>,
     /// The real time at which the run is aborted.
@@ -96,6 +99,7 @@ impl ProcessTree {
             stop_count: 0,
             disk,
             began_sync: false,
+            new_outside_files: BTreeSet::new(),
             sync_write: None,
             run_deadline,
         };

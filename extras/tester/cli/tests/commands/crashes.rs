@@ -77,6 +77,46 @@ fn power_loss_never_changes_files_elsewhere() {
 
 #[test]
 #[ignore = "needs Python or Go"]
+fn unsynced_file_elsewhere_cannot_be_judged() {
+    if !has_virtual_time() {
+        return;
+    }
+    for way in ["absolute", "home", "temporary", "relative", "descriptor", "exclusive", "symlink", "rename", "shell"] {
+        // A rename needs the file system of the nodes' directories.
+        let outside = tempfile::tempdir().expect("a directory");
+        let dir = outside.path().canonicalize().expect("the directory exists").display().to_string();
+        let (code, report) = run_test_command(
+            "own-elsewhere",
+            "--nodes 1 --faults none --crashes power --until 1s --seeds 3 --jobs 1",
+            &[
+                "env",
+                &format!("HOME={dir}"),
+                &format!("TMPDIR={dir}"),
+                &PYTHON,
+                &node_script("files.py"),
+                &format!("write-{way}"),
+                &dir,
+            ],
+        );
+        let reason = format!("writes {dir}/state, which is outside its working directory");
+        assert!(code == Some(4) && report["undecided"].to_string().contains(&reason), "{way}: {report}");
+        assert_eq!(report["seeds_failed"], 0, "{way}: {report}");
+    }
+}
+
+#[test]
+#[ignore = "needs Python or Go"]
+fn temporary_files_and_devices_are_allowed() {
+    if !has_virtual_time() {
+        return;
+    }
+    let outside = test_dir("own-scratch-outside").display().to_string();
+    let (code, report) = crash_once("own-scratch", "power", 0, ["scratch", &outside]);
+    assert_eq!(code, Some(0), "{report}");
+}
+
+#[test]
+#[ignore = "needs Python or Go"]
 fn failed_restart_violates_recovery() {
     let (_, report) = crash_once("own-recovery", "kill", 0, ["lock-file", ""]);
     assert_eq!(report["first_failure"]["check"], "recovery", "{report}");
