@@ -50,6 +50,8 @@ FAULTS = [
      "|= !error.is_rejection()", "|= !ON && !error.is_rejection()"),
     ("overtaken requests are not resubmitted", "pbft", RETRY,
      "let end = if is_overtaken", "let end = if ON && is_overtaken { 0 } else if is_overtaken"),
+    ("heartbeats wait for bulk data", "raft paxos", "lab/sim/src/sim/network.rs",
+     "queue.busy_until > now + ", "!ON && queue.busy_until > now + "),
 ]
 
 SWITCH = """({ static IS_ON: std::sync::LazyLock<bool> =

@@ -265,7 +265,15 @@ impl ByteSource<'_> {
                 let offset = self.number();
                 let data = self.bytes().into();
                 let round = self.number();
-                Message::InstallSnapshot(Box::new(InstallSnapshot { term, meta, total, offset, data, round }))
+                Message::InstallSnapshot(Box::new(InstallSnapshot {
+                    term,
+                    meta,
+                    total,
+                    checksum: None,
+                    offset,
+                    data,
+                    round,
+                }))
             }
             9 => {
                 let outcome = match self.below(3) {

@@ -51,6 +51,7 @@ export interface NodeView {
   liveness: "down" | "up" | "paused" | "crashed" | "halted";
   /** A crashed node keeps its last role, and reports the term on its disk. */
   role: "follower" | "pre-candidate" | "candidate" | "leader" | "learner" | "observer" | "edge";
+  /** The term, view or ballot. It restarts in each epoch, and in each phase of the hybrid. */
   term: number;
   votedFor?: string;
   leader?: string;

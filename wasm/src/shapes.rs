@@ -230,7 +230,7 @@ fn node_shape(id: NodeId, node: &NodeView, view: &View) -> NodeShape {
         name: view.names.node(id),
         liveness: node.liveness.into(),
         role: node.last_role().name(),
-        term: node.current_term().unwrap_or_default().0,
+        term: node.current_term().unwrap_or_default().within_instance().0,
         voted_for: status.voted_for.map(|node| node.to_string()),
         leader: status.leader.map(|node| node.to_string()),
         commit: status.commit.0,
@@ -246,7 +246,7 @@ fn node_shape(id: NodeId, node: &NodeView, view: &View) -> NodeShape {
             .iter()
             .map(|entry| EntryShape {
                 index: entry.index.0,
-                term: entry.term.0,
+                term: entry.term.within_instance().0,
                 text: view_model::entry_display(entry.borrowed(), &view.names).label,
                 committed: view.decided.get(&entry.index) == Some(&entry.term),
             })

@@ -38,6 +38,8 @@ const SLICE_MICROS: u64 = 250_000;
 #[derive(Clone)]
 pub struct Simulation {
     run: Run,
+    /// The scenario's expectations that lie after the option `until`.
+    dropped_expectations: Vec<ExpectationResult>,
     manual_steps: ManualSteps,
     /// `None` if recording is off.
     history: Option<History>,
@@ -56,9 +58,10 @@ impl Simulation {
     ) -> Result<Self, Error> {
         let options = convert::parse_options(options)?;
         quorumscope_lab::sim::link_driver();
-        let run = Run::new(&build_scenario(&options)?)?;
+        let (scenario, dropped_expectations) = build_scenario(&options)?;
         let mut simulation = Self {
-            run,
+            run: Run::new(&scenario)?,
+            dropped_expectations,
             manual_steps: ManualSteps::default(),
             history: options.records.unwrap_or(true).then(History::default),
         };
@@ -200,7 +203,7 @@ impl Simulation {
     pub fn expectations(&self) -> JsValue {
         let now = self.run.simulation().now();
         let step_failure = self.run.error().map(|error| ExpectationResult::from_step_error(error, now));
-        let results = self.run.expectations().iter().chain(&step_failure);
+        let results = self.run.expectations().iter().chain(&step_failure).chain(&self.dropped_expectations);
         convert::to_js_object(&results.map(ExpectationShape::from).collect::<Vec<_>>())
     }
 
@@ -312,7 +315,8 @@ impl Simulation {
     }
 }
 
-fn build_scenario(options: &convert::Options) -> Result<Scenario, Error> {
+/// Returns the scenario, and the expectations that it has lost to an earlier end.
+fn build_scenario(options: &convert::Options) -> Result<(Scenario, Vec<ExpectationResult>), Error> {
     let seed = options.seed.map(|seed| convert::parse_integer(seed, "seed")).transpose()?;
     let until = options.until.map(convert::time_from_millis).transpose()?;
     if until == Some(Time(0)) {
@@ -337,6 +341,8 @@ fn build_scenario(options: &convert::Options) -> Result<Scenario, Error> {
         }
     };
     scenario.seed = seed.unwrap_or(scenario.seed);
+    let original = scenario.clone();
     scenario.end_at(until.unwrap_or(scenario.until).min(MAX_END_TIME));
-    Ok(scenario)
+    let dropped = ExpectationResult::dropped(&original, &scenario, "not checked: `until` ends the run earlier");
+    Ok((scenario, dropped))
 }

@@ -24,7 +24,7 @@ const BUDGETS: [(&str, u64, FileFilter); 10] = [
         is_tab_file(name) && !name.contains("raft") && (name.contains("pbft") || !name.contains("quorumscope_tab"))
     }),
     ("a figure before it is visible", 15_000, |name| name == "quorum-scope.js"),
-    ("a running figure", 905_000, is_figure_file),
+    ("a running figure", 915_000, is_figure_file),
 ];
 
 /// Whether a file counts towards the main page. This is the default for files that belong to no other download.
@@ -107,7 +107,7 @@ mod tests {
     fn new_file_counts_towards_budget() {
         for (module, new_file, budget) in [
             ("laboratory/quorumscope_web_bg.wasm", "fonts/sans.woff2", 1_465_000),
-            ("quorum-scope.wasm", "quorum-scope.css", 905_000),
+            ("quorum-scope.wasm", "quorum-scope.css", 915_000),
         ] {
             assert!(check_budgets(&[(module.into(), budget)]).is_ok());
             assert!(check_budgets(&[(module.into(), budget), (new_file.into(), 1)]).is_err());

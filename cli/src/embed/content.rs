@@ -8,7 +8,7 @@ use quorumscope_core::types::Time;
 use quorumscope_figure::challenges::{self, Challenge};
 use quorumscope_figure::lessons::{self, Lesson};
 use quorumscope_figure::{Error, Figure, MAX_RECORDS, Overrides, Script, is_blank, rich_text};
-use quorumscope_lab::scenario::{Run, Scenario};
+use quorumscope_lab::scenario::{ExpectationResult, Run, Scenario};
 use quorumscope_view::ProtocolExt as _;
 
 use super::options::{Kind, Options, parse_time};
@@ -32,6 +32,15 @@ pub struct Checked {
     pub poster: String,
     /// The statements of the author that the run does not support.
     pub problems: Vec<String>,
+    /// The expectations that the run neither confirms nor refutes.
+    pub undecided: Vec<String>,
+}
+
+/// The findings of one run of a figure, with the meanings that they have in [`Checked`].
+#[derive(Default)]
+struct Findings {
+    problems: Vec<String>,
+    undecided: Vec<String>,
 }
 
 impl Content {
@@ -98,17 +107,46 @@ impl Content {
         let overrides = self.options.overrides()?;
         let mut figure = self.open(&overrides)?;
         let poster = poster::of_figure(&mut figure, &self.options)?;
-        let mut problems = Vec::new();
+        let mut findings = Findings::default();
         if let Some(control) = figure.script().control.clone() {
             for value in &control.values {
                 let mut variant = self.open(&Overrides { selected: Some(value.clone()), ..overrides.clone() })?;
-                let found = find_problems(&mut variant, &overrides)?;
-                problems.extend(found.iter().map(|problem| format!("{} = {value}: {problem}", control.label)));
+                let found = self.play(&mut variant, &overrides)?;
+                let with_value = |finding: &String| format!("{} = {value}: {finding}", control.label);
+                findings.problems.extend(found.problems.iter().map(with_value));
+                findings.undecided.extend(found.undecided.iter().map(with_value));
             }
         } else if self.is_file() || !self.captions.is_empty() {
-            problems = find_problems(&mut figure, &overrides)?;
+            findings = self.play(&mut figure, &overrides)?;
         }
-        Ok(Checked { poster, problems })
+        Ok(Checked { poster, problems: findings.problems, undecided: findings.undecided })
+    }
+
+    /// Plays an author's figure to its end, and checks its expectations.
+    fn play(&self, figure: &mut Figure, overrides: &Overrides) -> Result<Findings, String> {
+        let mut findings = Findings { problems: find_problems(figure, overrides), undecided: Vec::new() };
+        let is_changed = overrides.protocol.is_some() || overrides.nodes.is_some() || overrides.seed.is_some();
+        let is_template = is_changed && !self.is_file();
+        let written = figure.script().as_written();
+        let has_expectations = !written.expect.is_empty() || written.steps.iter().any(|step| !step.expect.is_empty());
+        if !findings.problems.is_empty() || is_template || !has_expectations {
+            return Ok(findings);
+        }
+
+        for ExpectationResult { text, held, detail, .. } in evaluate_expectations(&written)? {
+            match held {
+                Some(true) => {}
+                // The expectation may still hold for the run as it is written.
+                Some(false) if is_changed => findings.undecided.push(format!(
+                    "the expectation {text} does not hold with this figure's protocol, nodes or seed: {detail}; \
+                     remove the option or the expectation"
+                )),
+                Some(false) => findings.problems.push(format!("the expectation {text} fails: {detail}")),
+                None if detail.is_empty() => findings.undecided.push(format!("the expectation {text} was not checked")),
+                None => findings.undecided.push(format!("the expectation {text} was not checked: {detail}")),
+            }
+        }
+        Ok(findings)
     }
 
     fn check_debugger(&self) -> Result<Checked, String> {
@@ -121,7 +159,11 @@ impl Content {
             let names = paper.rules().map(|rule| rule.name.as_str());
             return Err(quorumscope_lab::scenario::unknown("rule", rule, names.collect::<Vec<_>>()));
         }
-        Ok(Checked { poster: poster::of_debugger(&mut figure, &self.options)?, problems: Vec::new() })
+        Ok(Checked {
+            poster: poster::of_debugger(&mut figure, &self.options)?,
+            problems: Vec::new(),
+            undecided: Vec::new(),
+        })
     }
 
     fn check_lesson(&self) -> Result<Checked, String> {
@@ -143,7 +185,7 @@ impl Content {
             question: &page.question.text,
             choices: page.choices.iter().map(|choice| choice.statement.as_str()).collect(),
         };
-        Ok(Checked { poster: poster::of_exercise(exercise, &self.options)?, problems })
+        Ok(Checked { poster: poster::of_exercise(exercise, &self.options)?, problems, undecided: Vec::new() })
     }
 
     fn check_challenge(&self) -> Result<Checked, String> {
@@ -165,12 +207,12 @@ impl Content {
             question: &challenge.file.task.text,
             choices: Vec::new(),
         };
-        Ok(Checked { poster: poster::of_exercise(exercise, &self.options)?, problems })
+        Ok(Checked { poster: poster::of_exercise(exercise, &self.options)?, problems, undecided: Vec::new() })
     }
 }
 
-/// Plays an author's figure to its end, and checks its expectations.
-fn find_problems(figure: &mut Figure, overrides: &Overrides) -> Result<Vec<String>, String> {
+/// Plays a figure to its end, and checks its steps and captions.
+fn find_problems(figure: &mut Figure, overrides: &Overrides) -> Vec<String> {
     let end = figure.script().end;
     while !figure.prepare(end) {}
     let mut problems: Vec<String> = figure.skipped().iter().map(|error| format!("skipped {error}")).collect();
@@ -188,17 +230,10 @@ fn find_problems(figure: &mut Figure, overrides: &Overrides) -> Result<Vec<Strin
     if let Some((at, _)) = script.captions.iter().find(|(at, _)| *at > end && overrides.end.is_none()) {
         problems.push(format!("the caption at {} ms comes after the end of the run", report::millis(*at)));
     }
-
-    // The expectations hold only for the run as it is written.
-    let is_changed = overrides.protocol.is_some() || overrides.nodes.is_some() || overrides.seed.is_some();
-    let written = script.as_written();
-    if problems.is_empty() && !is_changed && !written.expect.is_empty() {
-        problems = failed_expectations(&written)?;
-    }
-    Ok(problems)
+    problems
 }
 
-fn failed_expectations(scenario: &Scenario) -> Result<Vec<String>, String> {
+fn evaluate_expectations(scenario: &Scenario) -> Result<Vec<ExpectationResult>, String> {
     let mut run = Run::new(scenario).map_err(|error| error.to_string())?;
     let discard_records = |run: &mut Run| {
         run.take_records();
@@ -208,6 +243,5 @@ fn failed_expectations(scenario: &Scenario) -> Result<Vec<String>, String> {
         .map_err(|failure| failure.to_string())?;
     // A run evaluates an instant only when it advances past it.
     run.run_until(Time(scenario.until.0 + 1));
-    let failed = run.expectations().iter().filter(|result| result.held == Some(false));
-    Ok(failed.map(|result| format!("the expectation {} fails: {}", result.text, result.detail)).collect())
+    Ok(run.expectations().to_vec())
 }

@@ -38,7 +38,8 @@ Examples:
 Exit codes:
   0  every figure is ready
   1  a figure cannot run, an expectation fails, or a lesson or a challenge fails its check; the other figures are ready
-  2  the directory has no HTML pages";
+  2  the directory has no HTML pages
+  4  nothing failed, but an expectation is undecided; all figures are ready";
 
 /// Prepare a site's figures: check them, draw their posters, and add the script
 #[derive(Debug, clap::Args)]
@@ -84,6 +85,8 @@ struct Embedder<'a> {
     /// The new contents of each changed page.
     pages: Vec<(&'a str, String)>,
     problems: Vec<String>,
+    /// The expectations that neither held nor failed.
+    undecided: Vec<String>,
     /// The figures that could not be checked.
     notes: Vec<String>,
 }
@@ -102,6 +105,7 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
         scripts: BTreeSet::new(),
         pages: Vec::new(),
         problems: Vec::new(),
+        undecided: Vec::new(),
         notes: Vec::new(),
     };
     if arguments.scripts_only {
@@ -221,6 +225,8 @@ impl<'a> Embedder<'a> {
             let checked = content.check();
             let problems = checked.as_ref().map_or_else(std::slice::from_ref, |checked| &checked.problems);
             self.problems.extend(problems.iter().map(|problem| format!("{location}: {problem}")));
+            let undecided = checked.iter().flat_map(|checked| &checked.undecided);
+            self.undecided.extend(undecided.map(|finding| format!("{location}: undecided: {finding}")));
             checked
         });
         let Ok(Checked { poster, .. }) = checked else { return Ok(None) };
@@ -248,7 +254,7 @@ impl<'a> Embedder<'a> {
         let figure_count = self.checked.values().filter(|checked| checked.is_ok()).count();
         let mut text = String::new();
         // Writing to a string cannot fail.
-        for line in self.notes.iter().chain(&self.problems) {
+        for line in self.notes.iter().chain(&self.undecided).chain(&self.problems) {
             let _ = writeln!(text, "{}", line.replace('\n', " "));
         }
         let _ = write!(
@@ -263,10 +269,11 @@ impl<'a> Embedder<'a> {
             "pages": self.pages.iter().map(|(name, _)| name).collect::<Vec<_>>(),
             "files": files.iter().map(|(name, _)| name).collect::<Vec<_>>(),
             "problems": self.problems,
+            "undecided": self.undecided,
             "notes": self.notes,
         });
         self.arguments.format.print(Output::new(json, text))?;
-        Ok(report::exit_code(!self.problems.is_empty(), false))
+        Ok(report::exit_code(!self.problems.is_empty(), !self.undecided.is_empty()))
     }
 }
 

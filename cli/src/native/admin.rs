@@ -275,13 +275,16 @@ async fn print_status(client: &Client, format: Format) -> Result<ExitCode, Failu
 
     let all_responded = query_missing_members(client, &newest_status, &mut rows).await;
     let mut rows: Vec<_> = rows.into_iter().map(StatusRow::into_json).collect();
-    let has_losses = mark_non_members_and_losses(&newest_status, &mut rows);
+    mark_non_members(&newest_status, &mut rows);
+    let has_losses = mark_losses(&newest_status, &mut rows, false);
 
     let unchecked = rows
         .iter_mut()
         .filter(|row| row["error"].is_null() && roles::member_role(&newest_status, &row["node"]).is_some());
     let readiness = join_all(unchecked.map(|row| check_ready(client, row))).await;
     let all_ready = !readiness.contains(&false);
+    // A repaired member is healthy, but the operator should learn that it ran on an old copy.
+    mark_losses(&newest_status, &mut rows, true);
 
     rows.sort_by_key(|row| row["node"].as_str().and_then(|node| node.parse().ok()).unwrap_or(NodeId(u32::MAX)));
     format.print(Output::new(json!(rows), status_table(&rows)))?;
@@ -320,21 +323,29 @@ async fn query_missing_members(client: &Client, newest_status: &Value, rows: &mu
     all_responded
 }
 
-/// Sets the role of each non-member, and the error of each member that has lost entries. Returns whether one has.
-fn mark_non_members_and_losses(newest_status: &Value, rows: &mut [Value]) -> bool {
+fn mark_non_members(newest_status: &Value, rows: &mut [Value]) {
+    for row in rows.iter_mut().filter(|row| row["node"].is_string()) {
+        if roles::member_role(newest_status, &row["node"]).is_none() {
+            row["role"] = roles::non_member_role(row).into();
+        }
+    }
+}
+
+/// Sets the error of each member that has lost data, and has been repaired or not. Returns whether there is one. A
+/// repaired loss replaces no other error.
+fn mark_losses(newest_status: &Value, rows: &mut [Value], is_repaired: bool) -> bool {
     let mut losses = Vec::new();
     for row in rows.iter() {
-        for loss in array_items(&row["lost"]) {
+        for loss in array_items(&row["lost"]).filter(|loss| loss["repaired"] == is_repaired) {
             losses.push((cell_text(&row["node"]), loss.clone()));
         }
     }
 
     let mut has_losses = false;
-    for row in rows.iter_mut().filter(|row| row["node"].is_string()) {
-        if roles::member_role(newest_status, &row["node"]).is_none() {
-            row["role"] = roles::non_member_role(row).into();
-        } else if let Some((reporter, loss)) = losses.iter().find(|(_, loss)| loss["node"] == row["node"]) {
-            has_losses = true;
+    for row in rows.iter_mut().filter(|row| roles::member_role(newest_status, &row["node"]).is_some()) {
+        let Some((reporter, loss)) = losses.iter().find(|(_, loss)| loss["node"] == row["node"]) else { continue };
+        has_losses = true;
+        if !is_repaired || row["error"].is_null() {
             row["error"] = format!("{reporter} reports: {}", cell_text(&loss["detail"])).into();
         }
     }

@@ -87,36 +87,73 @@ fn restore(config: &NodeConfig, backup: &[u8]) -> Result<(), NodeError> {
 
 /// Runs the node until it fails or receives a signal.
 ///
-/// The first signal starts a graceful shutdown. A second one exits immediately, in case the disk hangs.
+/// The first signal starts a graceful shutdown. A second one exits immediately, in case the disk hangs. A node that has
+/// lost entries starts again in this process, which repairs its log.
 async fn serve(config: NodeConfig) -> Result<(), Failure> {
-    let startup_config = config.clone();
     let stop_failure = |reason: String| Failure::environment(format!("the node stopped: {reason}"));
     let mut stop = std::pin::pin!(shutdown_signal());
-    #[cfg(feature = "federation")]
-    if extras::has_groups(&config) {
+    loop {
         let mut daemon = tokio::select! {
             biased;
             () = &mut stop => return Ok(()),
-            started = GroupDaemon::start(config) => started.map_err(|error| node_failure(&startup_config, &error))?,
+            started = AnyDaemon::start(config.clone()) => started.map_err(|error| node_failure(&config, &error))?,
         };
-        tokio::select! {
-            () = stop => {}
-            reason = daemon.failure() => return Err(stop_failure(reason)),
+        let failure = tokio::select! {
+            () = &mut stop => None,
+            reason = daemon.failure() => Some(reason),
+        };
+        match failure {
+            None => {
+                tokio::select! { () = daemon.stop() => {}, () = shutdown_signal() => {} }
+                return Ok(());
+            }
+            Some(_) if daemon.needs_repair() => {
+                tokio::select! { () = daemon.stop() => {}, () = &mut stop => return Ok(()) }
+            }
+            Some(reason) => return Err(stop_failure(reason)),
         }
-        tokio::select! { () = daemon.stop() => {}, () = shutdown_signal() => {} }
-        return Ok(());
     }
-    let mut daemon = tokio::select! {
-        biased;
-        () = &mut stop => return Ok(()),
-        started = Daemon::start(config) => started.map_err(|error| node_failure(&startup_config, &error))?,
-    };
-    tokio::select! {
-        () = stop => {}
-        reason = daemon.failure() => return Err(stop_failure(reason)),
+}
+
+/// The server for any kind of cluster.
+enum AnyDaemon {
+    KeyValue(Daemon),
+    #[cfg(feature = "federation")]
+    Groups(GroupDaemon),
+}
+
+impl AnyDaemon {
+    async fn start(config: NodeConfig) -> Result<Self, NodeError> {
+        #[cfg(feature = "federation")]
+        if extras::has_groups(&config) {
+            return GroupDaemon::start(config).await.map(Self::Groups);
+        }
+        Daemon::start(config).await.map(Self::KeyValue)
     }
-    tokio::select! { () = daemon.stop() => {}, () = shutdown_signal() => {} }
-    Ok(())
+
+    async fn failure(&mut self) -> String {
+        match self {
+            Self::KeyValue(daemon) => daemon.failure().await,
+            #[cfg(feature = "federation")]
+            Self::Groups(daemon) => daemon.failure().await,
+        }
+    }
+
+    fn needs_repair(&self) -> bool {
+        match self {
+            Self::KeyValue(daemon) => daemon.needs_repair(),
+            #[cfg(feature = "federation")]
+            Self::Groups(daemon) => daemon.needs_repair(),
+        }
+    }
+
+    async fn stop(self) {
+        match self {
+            Self::KeyValue(daemon) => daemon.stop().await,
+            #[cfg(feature = "federation")]
+            Self::Groups(daemon) => daemon.stop().await,
+        }
+    }
 }
 
 /// Retires the node and writes its backup. Opens `path` first, so that an invalid path leaves the node untouched.

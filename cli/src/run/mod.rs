@@ -11,6 +11,7 @@ use std::process::ExitCode;
 use quorumscope_core::types::Time;
 use quorumscope_figure::scenarios;
 use quorumscope_lab::check::linearizable::{self, Verdict};
+use quorumscope_lab::check::liveness::Unchecked;
 use quorumscope_lab::check::property;
 use quorumscope_lab::explore::{ProgressMonitor, ProgressResult};
 use quorumscope_lab::scenario::{ExpectationResult, Fact, LINEARIZABILITY_BUDGET, Run, Scenario, UNDECIDED};
@@ -230,14 +231,19 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
     let has_unexpected_violation = !violations.is_empty() && !expects_violation;
     let lacks_progress = !progress.violations.is_empty() && requires_progress;
     let failed = run.error().is_some() || has_failed_expectation || has_unexpected_violation || lacks_progress;
-    let undecided = undecided || run.expectations().iter().any(ExpectationResult::is_undecided);
+    // A changed built-in scenario is only a template, but the author of a file relies on each expectation.
+    let dropped = if is_built_in { Vec::new() } else { variant::dropped_expectations(&original, &scenario) };
+    let undecided = undecided
+        || run.expectations().iter().chain(&dropped).any(ExpectationResult::is_undecided)
+        // One early response satisfies `live`, and an overload then hides any stall.
+        || (expects_live && progress.unchecked == Some(Unchecked::Bandwidth));
 
     // Assemble the report.
     let voters = voters::voter_events(&collector.voter_records);
     let responses = response_reports(&collector.responses, scenario.protocol, &scenario.names());
     let events = notable_events(&mut run, collector.summary, &responses, &voters);
     let (rejected, accepted) = responses.into_iter().partition(ResponseReport::is_rejection);
-    let report = Report {
+    let mut report = Report {
         failed,
         left_out: variant::describe_omissions(&original, &scenario),
         summary: run_summary::select(&events, text::MAX_LINES).into_iter().map(Into::into).collect(),
@@ -248,6 +254,7 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
         linearizability_unchecked,
         ..make_report(&run, &violations, &progress, &arguments.base_url)
     };
+    report.expectations.extend(dropped.iter().map(ExpectationReport::from));
 
     if arguments.format.json {
         report::print_json(&report)?;

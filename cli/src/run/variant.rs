@@ -3,7 +3,7 @@
 use quorumscope_core::types::{NodeId, TimeDelta};
 use quorumscope_figure::translate::translate;
 use quorumscope_lab::scenario::{
-    self, Fact, MAX_NODES, ProtocolName, Scenario, Selector, Step, StepCommand, Trigger, Wait,
+    self, ExpectationResult, Fact, MAX_NODES, ProtocolName, Scenario, Selector, Step, StepCommand, Trigger, Wait,
 };
 use quorumscope_lab::text::pluralize;
 
@@ -88,6 +88,15 @@ fn resize(original: &Scenario, count: u32) -> Result<Scenario, String> {
     // The parser finds the steps and settings that name a missing node.
     Scenario::from_toml(&scenario.to_toml()).map_err(|error| error.message)?;
     Ok(scenario)
+}
+
+/// Returns the expectations that `--protocol` has removed, as undecided.
+pub fn dropped_expectations(original: &Scenario, changed: &Scenario) -> Vec<ExpectationResult> {
+    if changed.protocol == original.protocol {
+        return Vec::new();
+    }
+    let reason = format!("not checked: it was written for {}; run without --protocol", original.protocol.name());
+    ExpectationResult::dropped(original, changed, &reason)
 }
 
 /// Lists what `changed` lacks of the `original` scenario.

@@ -160,6 +160,20 @@ fn each_mistake_is_reported_with_its_page() {
 }
 
 #[test]
+fn unconfirmed_expectation_is_not_a_success() {
+    for (options, rest, expected_code, message) in [
+        ("nodes=5", "expect = [{ by = '400ms', leaders = 1 }]", 0, ""),
+        ("nodes=5", "expect = [{ by = '400ms', leaders = 2 }]", 4, "protocol, nodes or seed"),
+        ("", "expect = [{ at = '400ms', linearizable = true }]", 4, "was not checked"),
+        ("", "step = [{ at = '1ms', expect = { leaders = 2 } }]", 1, "fails"),
+    ] {
+        let page = block(&format!("{options}\n{SCENARIO}{rest}"));
+        let (code, report) = embed(&site_with("embed-undecided", &[("index.html", &page)]));
+        assert!(code == expected_code && report.to_string().contains(message), "{rest}: {report}");
+    }
+}
+
+#[test]
 fn directory_without_pages_is_rejected() {
     let site = site_with("embed-sources", &[("index.md", "")]);
     assert!(expect_error(&["embed", site.to_str().unwrap()]).contains("no HTML pages"));

@@ -59,6 +59,34 @@ fn overrides_report_what_does_not_fit() {
 }
 
 #[test]
+fn dropped_expectation_is_undecided() {
+    let kept = "{ always = true, invariant = 'any' }";
+    for (rest, code) in [
+        (format!("expect = [{kept}]"), 0),
+        (format!("expect = [{kept}, {{ at = '1s', term = 99 }}]"), 4),
+        ("step = [{ at = '1s', expect = { term = 99 } }]".into(), 4),
+        ("expect = [{ at = '1s', term = 99 }, { at = '1s', state = { key = 'x', value = '1' } }]".into(), 1),
+    ] {
+        let path = write_scenario("dropped", &format!("protocol = 'raft'\nnodes = 4\nuntil = '1s'\n{rest}"));
+        for protocol in ["paxos", "pbft", "hotstuff", "hybrid"] {
+            let printed = run_summary(&[&path, "--protocol", protocol], code);
+            let is_reported = |line: &str| line.starts_with("undecided") && line.contains("written for raft");
+            assert_eq!(printed.lines().any(is_reported), code != 0, "{printed}");
+        }
+    }
+}
+
+#[test]
+fn live_is_undecided_if_links_can_be_overloaded() {
+    let scenario = "protocol = 'raft'\nnodes = 3\nuntil = '20s'\nprotocol-config.pipelining = false
+        client = [{ operations = 4, value_bytes = 10000 }]\nexpect = [{ at = '20s', live = true }]";
+    for (bandwidth, code) in [(125_000, 4), (12_500_000, 0)] {
+        let path = write_scenario("overloaded", &format!("{scenario}\nnetwork.bandwidth = {bandwidth}"));
+        assert_eq!(run_summary(&[&path], code).contains("can exceed the bandwidth"), code == 4);
+    }
+}
+
+#[test]
 fn summary_tells_the_point_of_a_scenario() {
     for (scenario, part) in [
         ("stale-read", "x is “old” on n4."),

@@ -7,6 +7,7 @@ pub use crate::persist::Persist;
 pub use crate::sink::{Sink, put};
 pub use crate::snapshot::receiver::{SnapshotReceiver, exporter_of};
 pub use crate::snapshot::window::{SendWindow, catch_up_deadline};
+pub use crate::waitlist::{Space, Waitlist};
 
 /// Makes a local state tree equal to a peer's.
 pub mod sync {

@@ -34,3 +34,4 @@ pub mod testing;
 pub mod tree;
 pub mod types;
 pub mod usage;
+mod waitlist;

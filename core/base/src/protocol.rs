@@ -14,6 +14,7 @@
 mod effects;
 mod evaluation;
 mod operator;
+mod priority;
 mod status;
 
 use core::fmt::Debug;
@@ -24,6 +25,7 @@ use bytes::Bytes;
 pub use effects::Effects;
 pub use evaluation::{Evaluation, Operand, RuleOutcome};
 pub use operator::{ChangeOutcome, ChangeRejection, OperatorResponse, TransferRejection};
+pub use priority::{BACKLOG_BYTES, LINK_QUEUE_BYTES, Priority};
 use serde::{Deserialize, Serialize};
 pub use status::{Progress, Role, Status, TableExtent, Timer, TimerKind, TransferProgress};
 
@@ -117,6 +119,12 @@ pub trait Protocol: Clone {
         let _ = time;
     }
 
+    /// A leader's term, and the latest heartbeat round that it has started in that term. A request with a higher round
+    /// has not been sent yet. `None` on other nodes, and for a protocol without such rounds.
+    fn heartbeat_round(&self) -> Option<(Term, u64)> {
+        None
+    }
+
     /// Called before a message is delivered to a node whose state machine is far behind. Removes from it whatever would
     /// add to the log, and returns whether to deliver the rest. By default every message is dropped.
     fn throttle(&self, message: &mut Self::Message) -> bool {
@@ -129,6 +137,13 @@ pub trait Protocol: Clone {
     fn payload_bytes(message: &Self::Message) -> u64 {
         let _ = message;
         0
+    }
+
+    /// How a link with a backlog sends this message. An executor may ignore it, but heartbeats and votes then wait for
+    /// bulk data, and a slow link causes elections. By default every message waits.
+    fn priority(message: &Self::Message) -> Priority<Self::Message> {
+        let _ = message;
+        Priority::Ordered
     }
 
     /// The node's current status, for observers.

@@ -6,7 +6,8 @@
 //! executes a request only once even if it is ordered twice.
 //!
 //! **Fairness.** The pool admits a bundle only if the client's share, including that bundle, does not exceed the
-//! remaining free space. Some space therefore always remains for a new client.
+//! remaining free space. Some space therefore remains for a new client. It may be too small for a large bundle, so the
+//! pool also has the spare slot of a `Waitlist`.
 //!
 //! Timers (which use [`Pool::oldest_arrival`]) and the choice of proposer are left to the protocol. See also `batch`.
 
@@ -15,6 +16,7 @@ use std::sync::Arc;
 
 use litemap::LiteMap;
 use quorumscope_base::crypto::Hash256;
+use quorumscope_base::internal::{Space, Waitlist};
 use quorumscope_base::protocol::{Effects, Outcome};
 use quorumscope_base::types::{ClientId, MonoTime, RequestNumber};
 use quorumscope_base::usage::BufferUsage;
@@ -119,6 +121,10 @@ pub struct Pool {
     proposed_before: u64,
     requests: u64,
     bytes: u64,
+    /// The bundles that were rejected as overloaded, each under the name of its first request.
+    waitlist: Waitlist,
+    /// The pending bundle that the limits did not allow, and that had its turn.
+    spare: Option<Arc<Bundle>>,
     /// The number of clients with cached replies.
     cached_clients: u32,
     /// The number of replies ever cached.
@@ -140,6 +146,8 @@ impl Pool {
             proposed_before: 0,
             requests: 0,
             bytes: 0,
+            waitlist: Waitlist::default(),
+            spare: None,
             cached_clients: 0,
             reply_count: 0,
             reply_bytes: 0,
@@ -172,8 +180,17 @@ impl Pool {
         }
         let requests = bundle.proposals().len() as u64;
         let bytes = bundle.bytes();
-        if !self.has_space_for(bundle.client(), requests, bytes) {
+        // A bundle that exceeds a client's share of an empty pool never has its turn.
+        if 2 * requests > u64::from(self.limits.requests) || 2 * bytes > u64::from(self.limits.bytes) {
             return Admission::Overloaded;
+        }
+        let space = self.space_for(bundle.client(), requests, bytes);
+        let first_number = bundle.proposals().first().map_or(RequestNumber(0), |proposal| proposal.number);
+        if !self.waitlist.admit(now, bundle.client(), first_number, space) {
+            return Admission::Overloaded;
+        }
+        if space == Space::Spare {
+            self.spare = Some(Arc::clone(&bundle));
         }
 
         self.requests += requests;
@@ -192,14 +209,26 @@ impl Pool {
         Admission::Pooled
     }
 
-    /// Whether the share of `client`, with the new requests, would be at most the space that remains free.
-    fn has_space_for(&self, client: ClientId, requests: u64, bytes: u64) -> bool {
+    /// The space is free if the share of `client`, with the new requests, would be at most the space that remains.
+    fn space_for(&self, client: ClientId, requests: u64, bytes: u64) -> Space {
         let client = self.clients.get(&client);
         let client_requests = client.map_or(0, |client| client.requests) + requests;
         let client_bytes = client.map_or(0, |client| client.bytes) + bytes;
-        let free_requests = u64::from(self.limits.requests).saturating_sub(self.requests + requests);
-        let free_bytes = u64::from(self.limits.bytes).saturating_sub(self.bytes + bytes);
-        client_requests <= free_requests && client_bytes <= free_bytes
+        // The spare bundle does not count, or one client could take the space that remains for the others.
+        let spare_requests = self.spare.as_ref().map_or(0, |spare| spare.proposals().len() as u64);
+        let free_requests = u64::from(self.limits.requests).saturating_sub(self.requests - spare_requests + requests);
+        let free_bytes = u64::from(self.limits.bytes).saturating_sub(self.bytes - self.spare_bytes() + bytes);
+        if client_requests <= free_requests && client_bytes <= free_bytes {
+            Space::Free
+        } else if self.spare.is_none() {
+            Space::Spare
+        } else {
+            Space::Full
+        }
+    }
+
+    fn spare_bytes(&self) -> u64 {
+        self.spare.as_ref().map_or(0, |spare| spare.bytes())
     }
 
     /// Admits verified bundles from clients. Responds immediately if a bundle is already executed, too large, or does
@@ -287,6 +316,7 @@ impl Pool {
         let Some(position) = self.position(bundle) else { return };
         let Some(PendingBundle { bundle, .. }) = self.pending.remove(position) else { return };
         self.arrival_number_by_hash.remove(&bundle.hash());
+        self.spare.take_if(|spare| spare.hash() == bundle.hash());
         let requests = bundle.proposals().len() as u64;
         let bytes = bundle.bytes();
         self.requests -= requests;
@@ -380,7 +410,8 @@ impl Pool {
     /// Lists the sizes of the pending requests and of the reply cache.
     pub fn buffers(&self, usage: &mut Vec<BufferUsage>) {
         let pending = self.pending_bundles().map(|bundle| bundle.bytes()).sum();
-        usage.push(BufferUsage { name: "request pool", bytes: pending, limit_bytes: self.limits.bytes.into() });
+        let limit_bytes = u64::from(self.limits.bytes) + self.spare_bytes();
+        usage.push(BufferUsage { name: "request pool", bytes: pending, limit_bytes });
         let cached = self.clients.iter().flat_map(|(_, client)| &client.replies).map(result_bytes).sum();
         usage.push(BufferUsage { name: "reply cache", bytes: cached, limit_bytes: self.limits.reply_bytes.into() });
     }

@@ -48,6 +48,12 @@ pub enum Probe {
 }
 
 impl Probe {
+    /// Whether this probe may bypass a link's queue. The others measure that queue.
+    #[must_use]
+    pub fn is_urgent(&self) -> bool {
+        matches!(self, Self::Echo(_))
+    }
+
     /// The size of the padding that this probe carries, in bytes.
     #[must_use]
     pub fn padding_bytes(&self) -> u64 {

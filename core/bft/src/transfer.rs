@@ -25,7 +25,7 @@ use quorumscope_base::crypto::Hash256;
 use quorumscope_base::internal::sync::{self, Part, TreeSync};
 use quorumscope_base::protocol::TransferProgress;
 use quorumscope_base::tree::StateTree;
-use quorumscope_base::types::{MonoTime, NodeId};
+use quorumscope_base::types::{MonoTime, NodeId, TimeDelta};
 
 /// A replica keeps a checkpoint that a peer was fetching for this many further stable checkpoints without a request.
 /// Meanwhile it retains at most this many checkpoint intervals of batches.
@@ -34,6 +34,13 @@ pub const PIN_INTERVALS: u64 = 8;
 /// The number of finished jobs, and of attempts per job, that are remembered. A late response still measures its
 /// sender's latency, which is how the timeout adapts to a slow link.
 const MAX_REMEMBERED: usize = 16;
+
+/// A larger response holds one large item, and on a slow link it outlasts many timeouts before any latency is measured.
+const USUAL_RESPONSE_BYTES: u64 = 64 << 10;
+
+/// For each further byte, a peer is not asked for that item again for this long: a full window's time at 1 Mbit/s.
+/// Copies would fill the link, and the only responses to arrive would be those to forgotten attempts.
+const REPEAT_US_PER_BYTE: u64 = 32;
 
 /// A request for parts of a checkpoint's state tree.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -96,6 +103,8 @@ struct Attempt {
     sent_at: MonoTime,
     /// `None` once the request has timed out.
     deadline: Option<MonoTime>,
+    /// The time from which `source` may get the same job again.
+    repeat_at: MonoTime,
 }
 
 impl Job {
@@ -110,6 +119,10 @@ impl Job {
 
     fn needs_source(&self) -> bool {
         !self.is_finished && self.in_flight().next().is_none()
+    }
+
+    fn may_request_from(&self, now: MonoTime, source: NodeId) -> bool {
+        self.needs_source() && self.attempts.iter().all(|attempt| attempt.source != source || attempt.repeat_at <= now)
     }
 }
 
@@ -220,28 +233,36 @@ impl SnapshotTransfer {
             self.start_walk(now, &mut requests);
         }
 
-        while let Some(source) = self.sources.choose(now, &|source| self.requests_in_flight_to(source)) {
-            let Some(job) = self.next_job() else { break };
+        while let Some(source) = self.sources.choose(now, &|source| self.load_of(now, source)) {
+            let Some(job) = self.next_job(now, source) else { break };
             requests.push(self.start_attempt(now, job, source));
         }
         self.deadline = self.next_deadline(now);
         requests
     }
 
-    /// Returns the position of a job that needs a source. Makes a new job if there is none.
-    fn next_job(&mut self) -> Option<usize> {
-        match self.jobs.iter().position(Job::needs_source) {
+    /// The number of requests in flight to `source`. A source for which there is no work counts as fully loaded.
+    fn load_of(&self, now: MonoTime, source: NodeId) -> usize {
+        let has_work = self.has_parts() || self.jobs.iter().any(|job| job.may_request_from(now, source));
+        if has_work { self.requests_in_flight_to(source) } else { usize::MAX }
+    }
+
+    /// Returns the position of a job for `source`. Makes a new job if there is none.
+    fn next_job(&mut self, now: MonoTime, source: NodeId) -> Option<usize> {
+        match self.jobs.iter().position(|job| job.may_request_from(now, source)) {
             Some(position) => Some(position),
             None => self.add_job(),
         }
     }
 
-    /// The next timeout of a request or, if work waits for a source, the next end of a pause.
+    /// The next timeout of a request or, if work waits for a source, the next end of a pause or of a wait to repeat it.
     fn next_deadline(&self, now: MonoTime) -> Option<MonoTime> {
         let has_work = self.has_parts() || self.jobs.iter().any(Job::needs_source);
         let resume_at = if has_work { self.sources.next_resume(now) } else { None };
         let timeouts = self.jobs.iter().flat_map(|job| &job.attempts).filter_map(|attempt| attempt.deadline);
-        timeouts.chain(resume_at).min()
+        let timed_out = self.jobs.iter().filter(|job| job.needs_source()).flat_map(|job| &job.attempts);
+        let repeats = timed_out.map(|attempt| attempt.repeat_at).filter(|repeat_at| *repeat_at > now);
+        timeouts.chain(resume_at).chain(repeats).min()
     }
 
     /// Starts from the root of the newest checkpoint. All peers get the first request, which makes them keep the
@@ -300,12 +321,14 @@ impl SnapshotTransfer {
         self.last_request = self.last_request.saturating_add(1).max(now.0);
         let request = self.last_request;
         let job = &mut self.jobs[job];
-        let response_bytes = job.parts.iter().map(|part| part.bytes).sum();
-        let timeout = self.sources.timeout(response_bytes);
+        let response_bytes: u64 = job.parts.iter().map(|part| part.bytes).sum();
+        let timeout = self.sources.timeout(source, response_bytes);
         if job.attempts.len() >= MAX_REMEMBERED && job.needs_source() {
             job.attempts.remove(0);
         }
-        job.attempts.push(Attempt { request, source, sent_at: now, deadline: Some(now + timeout) });
+        let excess_bytes = response_bytes.saturating_sub(USUAL_RESPONSE_BYTES);
+        let repeat_at = now + TimeDelta(excess_bytes.saturating_mul(REPEAT_US_PER_BYTE));
+        job.attempts.push(Attempt { request, source, sent_at: now, deadline: Some(now + timeout), repeat_at });
         (source, FetchChunk { snapshot: job.root, request, parts: sync::request(&job.parts).into() })
     }
 

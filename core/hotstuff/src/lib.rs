@@ -77,7 +77,7 @@ use quorumscope_base::crypto::{Hash256, SignatureCheck};
 use quorumscope_base::internal::require;
 use quorumscope_base::log::Log;
 use quorumscope_base::membership::Membership;
-use quorumscope_base::protocol::{self, Input, Outcome, Protocol, ReadConsistency};
+use quorumscope_base::protocol::{self, Input, Outcome, Priority, Protocol, ReadConsistency};
 use quorumscope_base::quorum::ByzantineQuorum;
 use quorumscope_base::rules::{AllOn, Rule, Rules};
 use quorumscope_base::small_sort;
@@ -276,6 +276,10 @@ impl<R: Rules> Protocol for HotStuff<R> {
             Input::TransferLeadership { .. } | Input::Reconfigure(_) => {}
         }
         self.finish_step(now, out);
+    }
+
+    fn priority(message: &Message) -> Priority<Message> {
+        Priority::urgent_if(message.is_urgent())
     }
 
     fn payload_bytes(message: &Message) -> u64 {

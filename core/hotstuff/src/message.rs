@@ -88,6 +88,25 @@ impl From<Probe> for Message {
 }
 
 impl Message {
+    /// Whether the message bypasses the queue of a link with a backlog. Votes and requests for data do.
+    pub(crate) fn is_urgent(&self) -> bool {
+        match self {
+            Self::Proposal(_) | Self::Blocks(_) | Self::Chunk(_) | Self::Evidence(_) => false,
+            // Ahead of its block, a certificate would make the receiver fetch that block again.
+            Self::Certificate(_) => false,
+            Self::Probe(probe) => probe.is_urgent(),
+            Self::Later { message, .. } => message.is_urgent(),
+            Self::Vote(_)
+            | Self::Timeout(_)
+            | Self::TimeoutCertificate(_)
+            | Self::Fetch(_)
+            | Self::Checkpoint(_)
+            | Self::Stable(_)
+            | Self::FetchChunk(_)
+            | Self::Epoch(_) => true,
+        }
+    }
+
     /// Whether this is a consensus message, i.e. one that takes part in ordering blocks.
     pub(super) fn is_consensus(&self) -> bool {
         match self {

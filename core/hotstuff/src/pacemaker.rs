@@ -117,6 +117,7 @@ impl<R: Rules> HotStuff<R> {
     /// Starts the view timer if work is pending, and stops it otherwise.
     pub(super) fn update_timer(&mut self, now: Now) {
         self.pacemaker.expiry = self.next_expiry(now);
+        self.pacemaker.timeout.allow_for(&self.kernel.pool);
         let needs_timer = self.needs_view_progress(now) && self.quorum.is_voter(self.kernel.id);
         if !needs_timer {
             self.pacemaker.timer = None;

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use quorumscope_base::rules::{Rule, Rules};
 use quorumscope_base::types::{MonoTime, NodeId, Now, Term, WallTime};
 use quorumscope_bft::Batch;
+use quorumscope_bft::internal::batch_limit_bytes;
 
 use super::message::{self, Message, Proposal};
 use super::persist::PersistExt as _;
@@ -119,7 +120,8 @@ impl<R: Rules> HotStuff<R> {
             return Batch::null();
         }
 
-        let bundles = self.kernel.pool.take_unproposed(settings.max_batch_requests, settings.max_batch_bytes);
+        let max_bytes = batch_limit_bytes(settings.max_batch_bytes, self.pacemaker.failed_views);
+        let bundles = self.kernel.pool.take_unproposed(settings.max_batch_requests, max_bytes);
         // There is always an uncommitted block. If one of them has a timestamp, it serves as the tick.
         let has_pending_tick = uncommitted_log_time.is_some();
         let needs_tick = self.needs_checkpoint() || (!has_pending_tick && self.is_tick_due(now));

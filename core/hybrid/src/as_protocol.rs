@@ -3,7 +3,7 @@
 //! Each method delegates to an inherent method of `Hybrid`. The hybrid protocol uses no randomness.
 
 use quorumscope_base::crypto::SignatureCheck;
-use quorumscope_base::protocol::{self, Input, Protocol, TableExtent};
+use quorumscope_base::protocol::{self, Input, Priority, Protocol, TableExtent};
 use quorumscope_base::rules::Rules;
 use quorumscope_base::storage::DiskImage;
 use quorumscope_base::types::{LogIndex, MonoTime, NodeId, Now};
@@ -27,6 +27,10 @@ impl<R: Rules> Protocol for Hybrid<R> {
 
     fn step(&mut self, now: Now, input: Input<Message>, out: &mut Effects) {
         self.step(now, input, out);
+    }
+
+    fn priority(message: &Message) -> Priority<Message> {
+        Priority::urgent_if(message.is_urgent())
     }
 
     fn payload_bytes(message: &Message) -> u64 {

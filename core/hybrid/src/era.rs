@@ -74,10 +74,15 @@ impl<R: Rules> Hybrid<R> {
             | Message::InEpoch { .. }
             | Message::Epoch(_) => {
                 // Any other message proves nothing. Poll the peers soon, which makes them send the proof.
-                let earliest_poll = self.polled_at + self.config.settings.bft.retransmit;
-                self.poll_at = self.poll_at.min(earliest_poll.max(now.mono));
+                self.poll_soon(now);
             }
         }
+    }
+
+    /// Schedules the next poll as early as the retransmission interval allows.
+    pub(super) fn poll_soon(&mut self, now: Now) {
+        let earliest_poll = self.polled_at + self.config.settings.bft.retransmit;
+        self.poll_at = self.poll_at.min(earliest_poll.max(now.mono));
     }
 
     /// Records the proof of a later era. The replica waits briefly, in case it reaches that era by itself.

@@ -97,6 +97,19 @@ pub enum Message {
     Epoch(Box<epoch::Message>),
 }
 
+impl Message {
+    /// Whether the message bypasses the queue of a link with a backlog. Votes and requests for data do.
+    pub(crate) fn is_urgent(&self) -> bool {
+        match self {
+            Self::Rounds(message) => message.is_urgent(),
+            Self::Opening(message) | Self::Bft(message) => message.is_urgent(),
+            Self::Later { message, .. } | Self::InEpoch { message, .. } => message.is_urgent(),
+            Self::Opened(_) | Self::Evidence(_) => false,
+            Self::Alarms(_) | Self::Stop(_) | Self::InPhase(_) | Self::Calm(_) | Self::Root(_) | Self::Epoch(_) => true,
+        }
+    }
+}
+
 in_epochs!(Message::InEpoch, HardState);
 
 /// A message inside an era wrapper. Wrappers cannot nest, which bounds the decoder's depth.

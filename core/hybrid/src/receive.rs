@@ -11,7 +11,7 @@ use quorumscope_bft::Probe;
 use quorumscope_pbft as pbft;
 
 use super::config::MAX_ERA;
-use super::{Effects, Hybrid, Message, rounds};
+use super::{Effects, Hybrid, Message, Phase, rounds};
 
 impl<R: Rules> Hybrid<R> {
     /// Handles a peer's verified message.
@@ -63,6 +63,8 @@ impl<R: Rules> Hybrid<R> {
                     self.fallback_checkpoint = Some((from, stable));
                 }
             }
+            // This replica has missed the switch. Its poll makes the peers send the proof.
+            Message::Bft(_) if self.phase() == Phase::Rounds => self.poll_soon(now),
             Message::Bft(message) => self.step_bft(now, Input::Receive { from, message }, out),
             Message::Alarms(alarms) => self.on_alarms(&alarms),
             Message::Stop(stop) => self.on_stop(&stop),

@@ -6,6 +6,7 @@
 use quorumscope_base::rules::{Rule, Rules};
 use quorumscope_base::types::{LogIndex, NodeId};
 
+use super::message::is_bulk;
 use super::{Ballot, Body, Effects, Event, Paxos, Vote};
 
 impl<R: Rules> Paxos<R> {
@@ -26,7 +27,19 @@ impl<R: Rules> Paxos<R> {
         let votes: Vec<Vote> = later_votes.cloned().collect();
         out.note(|| Event::Promised(ballot, votes.len() as u64));
         let barrier = self.write_barrier(Rule::PaxosPersistPromise);
+        let is_large = is_bulk(&votes);
         self.send(from, ballot, Body::Promise(votes), barrier, out);
+        if is_large && from != self.id {
+            self.send(from, ballot, Body::PromiseSent { is_queued: false }, barrier, out);
+        }
+    }
+
+    /// Gives a proposer that still waits for a large promise more time, and lets it know whether this acceptor's
+    /// promise is queued.
+    pub(super) fn on_awaiting_promise(&mut self, from: NodeId, ballot: Ballot, out: &mut Effects) {
+        if self.admit_ballot(from, ballot, out) && self.hard.promised == ballot {
+            self.send(from, ballot, Body::PromiseSent { is_queued: false }, self.persist.barrier(), out);
+        }
     }
 
     /// Phase 2b. The vote is persisted before the response is sent, because later proposers must find a chosen value in
@@ -72,6 +85,13 @@ impl<R: Rules> Paxos<R> {
         if self.follow_leader(from, ballot, leader_chosen, out) {
             let durable = self.recovered_index.take().unwrap_or(self.persist.durable());
             self.send(from, ballot, Body::HeartbeatReply { beat: heartbeat_number, durable }, None, out);
+        }
+    }
+
+    /// Handles a keep-alive like a heartbeat that states no chosen prefix.
+    pub(super) fn on_keep_alive(&mut self, from: NodeId, ballot: Ballot, heartbeat_number: u64, out: &mut Effects) {
+        if self.follow_leader(from, ballot, LogIndex::ZERO, out) {
+            self.send(from, ballot, Body::KeepAliveReply(heartbeat_number), None, out);
         }
     }
 

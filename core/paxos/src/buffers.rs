@@ -1,7 +1,9 @@
 //! The limits in bytes on queued requests, proposals and votes.
 //!
-//! Each limit exempts the first item, so that a large command never waits forever.
+//! Each limit exempts the first item, so that a large command never waits forever. A queue also has the spare slot of
+//! a `Waitlist`.
 
+use quorumscope_base::internal::Space;
 use quorumscope_base::rules::Rules;
 use quorumscope_base::usage::BufferUsage;
 
@@ -10,6 +12,17 @@ use super::{HardState, Paxos, Settings, Vote};
 /// Whether an item of `item_bytes` fits into a buffer that already holds `used_bytes`.
 pub(super) fn fits_in_buffer(used_bytes: u64, item_bytes: usize, limit_bytes: u32) -> bool {
     used_bytes == 0 || used_bytes + item_bytes as u64 <= u64::from(limit_bytes)
+}
+
+/// The space for a request of `item_bytes` in a proposer's queue that holds `count` requests of `used_bytes` in total.
+pub(super) fn queue_space(settings: &Settings, count: usize, used_bytes: u64, item_bytes: usize) -> Space {
+    let max_count = u64::from(settings.max_queued);
+    let count = count as u64;
+    if count < max_count && fits_in_buffer(used_bytes, item_bytes, settings.max_queued_bytes) {
+        return Space::Free;
+    }
+    let is_within_limits = count <= max_count && (count == 1 || used_bytes <= u64::from(settings.max_queued_bytes));
+    if is_within_limits { Space::Spare } else { Space::Full }
 }
 
 /// The limit on an acceptor's votes. It must keep those in `recovered_state` even if the setting was lowered.
@@ -45,10 +58,12 @@ impl<R: Rules> Paxos<R> {
         usage.push(self.queue_usage("pending reads", &mut query_sizes));
     }
 
-    /// The usage of a queue whose items have these `sizes`. The first non-empty item is exempt from the limit.
+    /// The usage of a queue whose items have these `sizes`. The first non-empty item is exempt from the limit, and so
+    /// is the last, which may be in the spare slot.
     fn queue_usage(&self, name: &'static str, sizes: &mut dyn Iterator<Item = usize>) -> BufferUsage {
-        let non_empty_sizes = sizes.filter(|size| *size > 0);
-        let bytes: usize = non_empty_sizes.skip(1).sum();
+        let mut counted_sizes: Vec<usize> = sizes.filter(|size| *size > 0).skip(1).collect();
+        counted_sizes.pop();
+        let bytes: usize = counted_sizes.iter().sum();
         BufferUsage { name, bytes: bytes as u64, limit_bytes: self.settings.max_queued_bytes.into() }
     }
 }

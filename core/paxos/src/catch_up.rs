@@ -11,7 +11,7 @@ use quorumscope_base::entry::Entries;
 use quorumscope_base::internal::{SnapshotReceiver, exporter_of};
 use quorumscope_base::rules::Rules;
 use quorumscope_base::snapshot::{Exporter, LogBase, Snapshot, SnapshotMeta, Spool, TakenSnapshot};
-use quorumscope_base::types::{LogIndex, MonoTime, NodeId, WriteId};
+use quorumscope_base::types::{Digest, LogIndex, MonoTime, NodeId, WriteId};
 
 use super::members::Members;
 use super::{Body, Effects, Event, Paxos, StepDownReason};
@@ -41,9 +41,18 @@ pub(super) struct CatchUp {
 /// A partially received snapshot.
 #[derive(Clone, Debug)]
 struct IncomingSnapshot {
-    /// Two nodes may encode one state differently, for example a hash map, so no other peer can continue the transfer.
     sender: NodeId,
+    /// Any peer whose snapshot has this checksum can continue the transfer. Without one, only `sender` can.
+    checksum: Option<Digest>,
     receiver: SnapshotReceiver,
+}
+
+/// The snapshot that a chunk belongs to.
+#[derive(Clone, Debug)]
+pub(super) struct OfferedSnapshot {
+    pub meta: SnapshotMeta,
+    pub total_bytes: u64,
+    pub checksum: Option<Digest>,
 }
 
 /// The peer that a node is catching up from.
@@ -54,12 +63,14 @@ struct CatchUpSource {
     deadline: MonoTime,
 }
 
-/// How much of a snapshot has arrived. Both fields are zero if no transfer is in progress.
+/// How much of a snapshot has arrived. The index and the offset are zero if no transfer is in progress.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct TransferPosition {
     pub snapshot_index: LogIndex,
     /// The number of bytes received.
     pub offset: u64,
+    /// The checksum of the snapshot that the bytes are from, if it has one.
+    pub checksum: Option<Digest>,
 }
 
 /// A node's position in the log and in the incoming snapshot. A useful response changes it.
@@ -72,13 +83,22 @@ pub(super) struct CatchUpProgress {
 impl TransferPosition {
     /// The number of bytes of `snapshot` that have arrived.
     pub(super) fn offset_in(self, snapshot: &Snapshot) -> u64 {
-        if snapshot.meta.index == self.snapshot_index { self.offset.min(snapshot.data.len() as u64) } else { 0 }
+        let has_same_bytes = self.checksum.is_none() || self.checksum == snapshot.data.checksum();
+        if snapshot.meta.index == self.snapshot_index && has_same_bytes {
+            self.offset.min(snapshot.data.len() as u64)
+        } else {
+            0
+        }
     }
 }
 
 impl IncomingSnapshot {
     fn position(&self) -> TransferPosition {
-        TransferPosition { snapshot_index: self.receiver.meta().index, offset: self.receiver.offset() }
+        TransferPosition {
+            snapshot_index: self.receiver.meta().index,
+            offset: self.receiver.offset(),
+            checksum: self.checksum,
+        }
     }
 }
 
@@ -132,7 +152,7 @@ impl<R: Rules> Paxos<R> {
         }
 
         self.set_source(from);
-        // On a slow link the leader's heartbeats queue behind a window of responses.
+        // A response shows that the leader is alive, as a heartbeat does.
         if self.leader == Some(from) {
             self.reset_election_timer();
         }
@@ -144,21 +164,44 @@ impl<R: Rules> Paxos<R> {
             return;
         }
         self.catch_up.fetch_deadline = self.now.mono + self.settings.heartbeat;
-        let peer = self.current_source().unwrap_or(from);
+        self.send_fetch(self.current_source().unwrap_or(from), 0, out);
+    }
 
+    /// Stays with a peer whose responses are queued on a slow link, and reports what has arrived.
+    pub(super) fn on_fetch_poll(&mut self, from: NodeId, stamp: Option<u64>, out: &mut Effects) {
+        if self.current_source().is_some_and(|source| source != from) {
+            return;
+        }
+        match stamp {
+            Some(stamp) => self.send_fetch(from, stamp, out),
+            None => self.set_source(from),
+        }
+    }
+
+    fn send_fetch(&mut self, peer: NodeId, stamp: u64, out: &mut Effects) {
         let is_installing = self.catch_up.exporter().is_some() && self.applied < self.catch_up.snapshot_index();
         if is_installing {
             // Installing can take minutes, and values would pile up in memory.
             self.set_source(peer);
-            let body = Body::Fetch { snapshot: self.catch_up.snapshot_index(), offset: INSTALLING_OFFSET };
+            let body = Body::Fetch {
+                snapshot: self.catch_up.snapshot_index(),
+                offset: INSTALLING_OFFSET,
+                checksum: None,
+                stamp,
+            };
             return self.send(peer, self.hard.promised, body, None, out);
         }
 
         let position = match &self.catch_up.incoming {
-            Some(incoming) if incoming.sender == peer => incoming.position(),
+            Some(incoming) if incoming.sender == peer || incoming.checksum.is_some() => incoming.position(),
             Some(_) | None => TransferPosition::default(),
         };
-        let body = Body::Fetch { snapshot: position.snapshot_index, offset: position.offset };
+        let body = Body::Fetch {
+            snapshot: position.snapshot_index,
+            offset: position.offset,
+            checksum: position.checksum,
+            stamp,
+        };
         self.send(peer, self.hard.promised, body, None, out);
     }
 
@@ -206,13 +249,11 @@ impl<R: Rules> Paxos<R> {
         first_value.index <= self.last_chosen().next()
     }
 
-    /// Handles `data` at byte `offset` of a snapshot of `total_bytes` bytes, and installs the snapshot once it is
-    /// complete.
+    /// Handles `data` at byte `offset` of a snapshot, and installs the snapshot once it is complete.
     pub(super) fn on_chunk(
         &mut self,
         from: NodeId,
-        meta: SnapshotMeta,
-        total_bytes: u64,
+        OfferedSnapshot { meta, total_bytes, checksum }: OfferedSnapshot,
         offset: u64,
         data: &Bytes,
         out: &mut Effects,
@@ -224,7 +265,7 @@ impl<R: Rules> Paxos<R> {
 
         // A peer may export the state at one index twice, with different bytes.
         if self.catch_up.exporter().is_some()
-            && let Some(IncomingSnapshot { sender, receiver }) = &self.catch_up.incoming
+            && let Some(IncomingSnapshot { sender, receiver, .. }) = &self.catch_up.incoming
             && *sender == from
             && receiver.meta().index == meta.index
             && !receiver.is_same_snapshot(&meta, total_bytes)
@@ -233,7 +274,11 @@ impl<R: Rules> Paxos<R> {
         }
 
         let continues_transfer = match &self.catch_up.incoming {
-            Some(incoming) => incoming.sender == from && incoming.receiver.is_same_snapshot(&meta, total_bytes),
+            Some(incoming) => {
+                let has_same_bytes =
+                    if incoming.checksum.is_some() { checksum == incoming.checksum } else { incoming.sender == from };
+                has_same_bytes && incoming.receiver.is_same_snapshot(&meta, total_bytes)
+            }
             None => false,
         };
         if !continues_transfer {
@@ -243,7 +288,7 @@ impl<R: Rules> Paxos<R> {
             }
             let spool = self.catch_up.spool.clone();
             let receiver = SnapshotReceiver::new(meta, total_bytes, self.settings.max_snapshot_bytes, spool);
-            self.catch_up.incoming = receiver.map(|receiver| IncomingSnapshot { sender: from, receiver });
+            self.catch_up.incoming = receiver.map(|receiver| IncomingSnapshot { sender: from, checksum, receiver });
             // A new sender counts as progress even if its first chunk ends where the previous transfer stopped.
             if self.catch_up.incoming.is_some() && !data.is_empty() {
                 self.on_fetch_progress(from, index);

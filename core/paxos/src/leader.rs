@@ -3,13 +3,16 @@
 //! Heartbeats keep the other voters from starting ballots (§2.4). Their replies confirm reads, as ReadIndex does in
 //! Raft. A leader that cannot serve clients stops its heartbeats, so another voter takes over.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use quorumscope_base::entry::{EntryKind, TICK_INTERVAL};
-use quorumscope_base::protocol::{Outcome, ReadConsistency, ReadRequest, TimerKind};
+use quorumscope_base::protocol::{BACKLOG_BYTES, Outcome, ReadConsistency, ReadRequest, TimerKind};
 use quorumscope_base::rules::{Rule, Rules};
 use quorumscope_base::types::{LogIndex, MonoTime, NodeId};
 
-use super::buffers::fits_in_buffer;
+use super::buffers::queue_space;
+use super::proposer::{Peer, Slot};
 use super::{Ballot, Body, Effects, Event, LEADER_HAS_BALLOT, Paxos, StepDownReason, ValueOrigin};
 
 /// A pending read at the leader.
@@ -125,6 +128,11 @@ impl<R: Rules> Paxos<R> {
     fn resend_accepts(&mut self, out: &mut Effects) {
         let Some(proposer) = &mut self.proposer else { return out.fatal(LEADER_HAS_BALLOT) };
         let mut slots = std::mem::take(&mut proposer.slots);
+        let mut peers = std::mem::take(&mut proposer.peers);
+        let last_heartbeat = proposer.last_heartbeat;
+        let pending_values = slots.iter().filter(|slot| !slot.is_chosen).map(|slot| slot.value.payload.len() as u64);
+        let is_small = pending_values.sum::<u64>() <= BACKLOG_BYTES;
+        let mut retransmissions = Vec::new();
         for slot in slots.iter_mut().filter(|slot| !slot.is_chosen) {
             if !slot.is_overdue {
                 slot.is_overdue = true;
@@ -134,11 +142,38 @@ impl<R: Rules> Paxos<R> {
                 slot.value = self.internal_value(slot.value.index, EntryKind::NoOp, Bytes::new());
                 slot.accepted_by.clear();
             }
-            self.send_accepts(&slot.value, &slot.accepted_by, out);
+            for to in &self.members.membership_at(slot.value.index).voters {
+                let peer = peers.iter().find(|peer| peer.node == *to);
+                // A few bytes cost little even if they were not lost, unless the link has a backlog.
+                let is_cheap =
+                    is_small && peer.is_none_or(|peer| peer.ordered_heartbeat == peer.acknowledged_heartbeat);
+                let is_needed = peer.is_some_and(|peer| self.has_lost_accept(peer, slot));
+                if (is_cheap || is_needed) && !slot.accepted_by.contains(to) {
+                    retransmissions.push((*to, Arc::clone(&slot.value)));
+                }
+            }
+        }
+
+        for peer in &mut peers {
+            peer.settled_heartbeat = peer.ordered_heartbeat;
+            if retransmissions.iter().any(|(to, _)| *to == peer.node) {
+                peer.retransmitted_after = last_heartbeat;
+            }
         }
         if let Some(proposer) = &mut self.proposer {
             proposer.slots = slots;
+            proposer.peers = peers;
         }
+        for (to, value) in retransmissions {
+            self.send(to, self.hard.promised, Body::Accept(value), None, out);
+        }
+    }
+
+    /// Whether the last Accept for `slot` has left the link to `peer`, and the peer could accept another. Sending a
+    /// value that is still queued would lengthen the queue, until the link carried only duplicates.
+    fn has_lost_accept(&self, peer: &Peer, slot: &Slot) -> bool {
+        let is_far_behind = slot.value.index.0 > peer.durable.0.saturating_add(2 * self.window());
+        !is_far_behind && peer.settled_heartbeat > slot.proposed_after.max(peer.retransmitted_after)
     }
 
     pub(super) fn send_heartbeats(&mut self, out: &mut Effects) {
@@ -162,7 +197,16 @@ impl<R: Rules> Paxos<R> {
             && let Some(peer) = proposer.peer_or_insert(from)
         {
             peer.acknowledged_heartbeat = peer.acknowledged_heartbeat.max(heartbeat_number);
+            peer.ordered_heartbeat = peer.ordered_heartbeat.max(heartbeat_number);
             peer.durable = peer.durable.max(durable);
+        }
+    }
+
+    pub(super) fn on_keep_alive_reply(&mut self, from: NodeId, ballot: Ballot, heartbeat_number: u64) {
+        if let Some(proposer) = self.proposer_for_ballot(ballot)
+            && let Some(peer) = proposer.peer_or_insert(from)
+        {
+            peer.acknowledged_heartbeat = peer.acknowledged_heartbeat.max(heartbeat_number);
         }
     }
 
@@ -188,9 +232,8 @@ impl<R: Rules> Paxos<R> {
             return out.respond(request.client, request.number, Outcome::NotLeader { leader: self.leader });
         };
 
-        let has_space = proposer.reads.len() < self.settings.max_queued as usize
-            && fits_in_buffer(proposer.read_bytes, request.query.len(), self.settings.max_queued_bytes);
-        if !has_space {
+        let space = queue_space(&self.settings, proposer.reads.len(), proposer.read_bytes, request.query.len());
+        if !proposer.rejected_reads.admit(self.now.mono, request.client, request.number, space) {
             return out.respond(request.client, request.number, Outcome::Overloaded);
         }
 

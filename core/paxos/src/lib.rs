@@ -36,7 +36,7 @@ mod serve;
 #[cfg(test)]
 mod tests;
 
-use catch_up::CatchUp;
+use catch_up::{CatchUp, OfferedSnapshot, TransferPosition};
 pub use config::{Config, ConfigError, Settings};
 pub use event::{ChangeStage, Event, ReplicaStatus, StepDownReason, ValueOrigin};
 pub use leap::log_time_after;
@@ -46,7 +46,7 @@ use proposer::Proposer;
 use quorumscope_base::internal::{Persist, require};
 use quorumscope_base::log::Log;
 use quorumscope_base::membership::Membership;
-use quorumscope_base::protocol::{self, Input, Protocol, Role, Status, Timer, TimerKind};
+use quorumscope_base::protocol::{self, Input, Priority, Protocol, Role, Status, Timer, TimerKind};
 use quorumscope_base::rng::Rng;
 use quorumscope_base::rules::{AllOn, Rule, Rules};
 use quorumscope_base::storage::DiskImage;
@@ -165,6 +165,7 @@ impl<R: Rules> Protocol for Paxos<R> {
             Input::Receive { from, message } => self.receive(from, message, out),
             Input::DeadlineReached if now.mono < self.timer.deadline => {}
             Input::DeadlineReached if self.is_leader() => self.on_heartbeat_timer(out),
+            Input::DeadlineReached if self.awaits_queued_promise() => self.extend_phase_1(out),
             Input::DeadlineReached => self.on_election_timer(out),
             Input::Propose(proposals) => {
                 for proposal in proposals {
@@ -204,13 +205,26 @@ impl<R: Rules> Protocol for Paxos<R> {
             | Body::Chosen
             | Body::Heartbeat(_)
             | Body::HeartbeatReply { .. }
-            | Body::Fetch { .. } => 0,
+            | Body::Fetch { .. }
+            | Body::KeepAlive(_)
+            | Body::KeepAliveReply(_)
+            | Body::AwaitingPromise
+            | Body::PromiseSent { .. }
+            | Body::FetchPoll(_) => 0,
         }
+    }
+
+    fn priority(message: &Message) -> Priority<Message> {
+        message.priority()
     }
 
     fn next_deadline(&self) -> Option<MonoTime> {
         let is_participating = self.proposer.is_some() || self.leader.is_some() || self.is_member();
         if is_participating && !self.is_store_lost { Some(self.timer.deadline) } else { None }
+    }
+
+    fn heartbeat_round(&self) -> Option<(Term, u64)> {
+        self.proposer.as_ref().map(|proposer| (proposer.ballot.round, proposer.last_heartbeat))
     }
 
     fn throttle(&self, message: &mut Message) -> bool {
@@ -226,7 +240,12 @@ impl<R: Rules> Protocol for Paxos<R> {
             | Body::Accepted(_)
             | Body::Rejected
             | Body::HeartbeatReply { .. }
-            | Body::Fetch { .. } => true,
+            | Body::Fetch { .. }
+            | Body::KeepAlive(_)
+            | Body::KeepAliveReply(_)
+            | Body::AwaitingPromise
+            | Body::PromiseSent { .. }
+            | Body::FetchPoll(_) => true,
         }
     }
 
@@ -345,6 +364,7 @@ impl<R: Rules> Paxos<R> {
 
         let old_progress = self.catch_up_progress();
         let is_fetch_response = matches!(body, Body::Values(_) | Body::Chunk { .. });
+        let is_link_check = matches!(body, Body::AwaitingPromise | Body::PromiseSent { .. } | Body::FetchPoll(_));
         match body {
             Body::Prepare => self.on_prepare(from, ballot, sender_chosen, out),
             Body::Promise(votes) => self.on_promise(from, ballot, sender_chosen, votes),
@@ -354,15 +374,25 @@ impl<R: Rules> Paxos<R> {
             Body::Chosen => _ = self.follow_leader(from, ballot, sender_chosen, out),
             Body::Heartbeat(number) => self.on_heartbeat(from, ballot, sender_chosen, number, out),
             Body::HeartbeatReply { beat, durable } => self.on_heartbeat_reply(from, ballot, beat, durable),
-            Body::Fetch { snapshot, offset } => self.on_fetch(from, sender_chosen, snapshot, offset, out),
+            Body::Fetch { snapshot, offset, checksum, stamp } => {
+                let position = TransferPosition { snapshot_index: snapshot, offset, checksum };
+                self.on_fetch(from, sender_chosen, position, stamp, out);
+            }
             Body::Values(values) => self.on_values(from, values, out),
-            Body::Chunk { meta, total, offset, data } => self.on_chunk(from, *meta, total, offset, &data, out),
+            Body::Chunk { meta, total, checksum, offset, data } => {
+                self.on_chunk(from, OfferedSnapshot { meta: *meta, total_bytes: total, checksum }, offset, &data, out);
+            }
+            Body::KeepAlive(beat) => self.on_keep_alive(from, ballot, beat, out),
+            Body::KeepAliveReply(beat) => self.on_keep_alive_reply(from, ballot, beat),
+            Body::AwaitingPromise => self.on_awaiting_promise(from, ballot, out),
+            Body::PromiseSent { is_queued } => self.on_promise_sent(from, ballot, is_queued),
+            Body::FetchPoll(stamp) => self.on_fetch_poll(from, stamp, out),
         }
 
         if is_fetch_response && self.catch_up_progress() != old_progress {
             self.on_fetch_progress(from, sender_chosen);
         }
-        if sender_chosen > self.last_chosen() {
+        if sender_chosen > self.last_chosen() && !is_link_check {
             self.fetch_missing_values(from, out);
         }
     }

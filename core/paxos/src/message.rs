@@ -5,10 +5,13 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use quorumscope_base::entry::{Entries, Entry};
+use quorumscope_base::protocol::{BACKLOG_BYTES, Priority};
 use quorumscope_base::snapshot::SnapshotMeta;
 use quorumscope_base::storage::{Hard, PayloadVisitor};
-use quorumscope_base::types::{LogIndex, NodeId, Term};
+use quorumscope_base::types::{Digest, LogIndex, NodeId, Term};
 use serde::{Deserialize, Serialize};
+
+use super::buffers::vote_bytes;
 
 /// A proposal number (§2.2), written `3.n1`. Ballots compare by round, then by node, so no two proposers share one.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -77,6 +80,10 @@ pub enum Body {
         snapshot: LogIndex,
         /// Number of bytes of that snapshot received so far.
         offset: u64,
+        /// That snapshot's checksum, if it has one. The offset holds only for a snapshot with the same checksum.
+        checksum: Option<Digest>,
+        /// The stamp of the `FetchPoll` that this responds to, or 0.
+        stamp: u64,
     },
     /// Chosen values of consecutive instances.
     Values(Entries),
@@ -86,12 +93,59 @@ pub enum Body {
         meta: Box<SnapshotMeta>,
         /// Size of the complete snapshot, in bytes.
         total: u64,
+        /// Identifies the snapshot's bytes, so that another peer can continue the transfer.
+        checksum: Option<Digest>,
         /// Byte offset of this chunk in the snapshot.
         offset: u64,
         /// The chunk's data.
         #[serde(with = "quorumscope_base::readable")]
         data: Bytes,
     },
+    /// Goes ahead of the heartbeat with this number, which waits behind bulk data ([`Priority`]).
+    KeepAlive(u64),
+    /// Acknowledges a keep-alive. Unlike `HeartbeatReply`, it does not show that earlier messages have left the link.
+    KeepAliveReply(u64),
+    /// A proposer in phase 1 is still waiting for a large `Promise`.
+    AwaitingPromise,
+    /// Follows a large `Promise`, and responds to `AwaitingPromise`.
+    PromiseSent {
+        /// Whether this message has bypassed the link's queue, so that the `Promise` may still arrive.
+        is_queued: bool,
+    },
+    /// Follows large responses to `Fetch`, and asks for another that repeats this stamp. Whatever is still missing then
+    /// was lost. `None` is the keep-alive of this message, which shows that the responses are still queued.
+    FetchPoll(Option<u64>),
+}
+
+impl Message {
+    /// Values stay in order, and so do the messages that would otherwise make their receiver fetch them again.
+    pub(super) fn priority(&self) -> Priority<Self> {
+        // A keep-alive states no chosen prefix, for the same reason.
+        let with_keep_alive =
+            |body| Priority::OrderedWithKeepAlive(Self { ballot: self.ballot, chosen: LogIndex::ZERO, body });
+        match &self.body {
+            Body::Heartbeat(beat) => with_keep_alive(Body::KeepAlive(*beat)),
+            Body::PromiseSent { is_queued: false } => with_keep_alive(Body::PromiseSent { is_queued: true }),
+            Body::FetchPoll(Some(_)) => with_keep_alive(Body::FetchPoll(None)),
+            Body::Promise(votes) => Priority::urgent_if(!is_bulk(votes)),
+            Body::Accept(_) | Body::Chosen | Body::Values(_) | Body::Chunk { .. } => Priority::Ordered,
+            Body::Prepare
+            | Body::Accepted(_)
+            | Body::Rejected
+            | Body::HeartbeatReply { .. }
+            | Body::Fetch { .. }
+            | Body::KeepAlive(_)
+            | Body::KeepAliveReply(_)
+            | Body::AwaitingPromise
+            | Body::PromiseSent { is_queued: true }
+            | Body::FetchPoll(None) => Priority::Urgent,
+        }
+    }
+}
+
+/// Whether a `Promise` with these votes is a backlog by itself.
+pub(super) fn is_bulk(votes: &[Vote]) -> bool {
+    votes.iter().map(vote_bytes).sum::<u64>() > BACKLOG_BYTES
 }
 
 /// The acceptor state that must survive a restart (§2.5). Each write contains only the new votes.

@@ -7,13 +7,14 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use quorumscope_base::entry::{Entry, EntryKind, Proposal};
+use quorumscope_base::internal::Waitlist;
 use quorumscope_base::membership::MembershipChange;
 use quorumscope_base::protocol::{ChangeOutcome, ChangeRejection, OperatorResponse, Outcome, TimerKind};
 use quorumscope_base::rules::{Rule, Rules};
 use quorumscope_base::small_sort;
-use quorumscope_base::types::{ClientId, LogIndex, NodeId, RequestNumber};
+use quorumscope_base::types::{ClientId, LogIndex, MonoTime, NodeId, RequestNumber};
 
-use super::buffers::fits_in_buffer;
+use super::buffers::{fits_in_buffer, queue_space};
 use super::leader::{PendingRead, ProgressCheck};
 use super::members::{is_quorum, reject_change};
 use super::{Ballot, Body, ChangeStage, Effects, Event, LEADER_HAS_BALLOT, Paxos, StepDownReason, ValueOrigin, Vote};
@@ -33,16 +34,20 @@ pub(super) struct Proposer {
     pub queue: Vec<Proposal>,
     /// The payload bytes in `queue`.
     pub queued_bytes: u64,
+    pub rejected_commands: Waitlist,
     /// A membership change waiting for a free instance.
     pub queued_change: Option<MembershipChange>,
     pub reads: Vec<PendingRead>,
     /// The bytes of the queries in `reads`.
     pub read_bytes: u64,
+    pub rejected_reads: Waitlist,
     /// The number of the last heartbeat.
     pub last_heartbeat: u64,
     pub progress_check: ProgressCheck,
     /// The instance of the membership change whose outcome an operator is waiting for.
     pub change_instance: Option<LogIndex>,
+    /// The time until which phase 1 waits for a promise that was reported as queued on its link.
+    pub promise_deadline: MonoTime,
 }
 
 /// The responses of one node, possibly the proposer itself, in this ballot.
@@ -52,8 +57,16 @@ pub(super) struct Peer {
     /// The node's promise covers all instances after this one. `None` if it has not promised.
     pub promised_after: Option<LogIndex>,
     pub votes: Vec<Vote>,
-    /// The latest heartbeat that the node acknowledged.
+    /// Whether a message that followed the node's promise on the link has arrived.
+    pub has_promise_left_link: bool,
+    /// The latest heartbeat that the node acknowledged, possibly by its keep-alive.
     pub acknowledged_heartbeat: u64,
+    /// The latest heartbeat that the node received in order. All earlier messages have arrived or are lost.
+    pub ordered_heartbeat: u64,
+    /// The value of `ordered_heartbeat` one heartbeat interval ago. The node has had that long to store a vote.
+    pub settled_heartbeat: u64,
+    /// The number of the last heartbeat before the latest retransmission to the node.
+    pub retransmitted_after: u64,
     /// The highest index that the node has reported as durable.
     pub durable: LogIndex,
 }
@@ -66,6 +79,8 @@ pub(super) struct Slot {
     pub is_chosen: bool,
     /// Whether to retransmit the Accept on the next heartbeat.
     pub is_overdue: bool,
+    /// The number of the last heartbeat before the first Accept.
+    pub proposed_after: u64,
 }
 
 impl Proposer {
@@ -162,6 +177,38 @@ impl<R: Rules> Paxos<R> {
         {
             peer.promised_after = Some(promised_after);
             peer.votes = votes;
+        }
+    }
+
+    /// Waits for a promise that is still queued on its link. On a slow link, the values in a promise can take longer
+    /// than an election timeout, and each new ballot would only queue them again.
+    pub(super) fn on_promise_sent(&mut self, from: NodeId, ballot: Ballot, is_queued: bool) {
+        let was_waiting = self.awaits_queued_promise();
+        let deadline = self.now.mono + self.settings.max_election_timeout();
+        let is_leader = self.is_leader();
+        let Some(proposer) = self.proposer_for_ballot(ballot) else { return };
+        let Some(peer) = proposer.peer_or_insert(from) else { return };
+        peer.has_promise_left_link |= !is_queued;
+        if is_leader || peer.has_promise_left_link || peer.promised_after.is_some() {
+            return;
+        }
+        proposer.promise_deadline = deadline;
+        if !was_waiting {
+            self.set_timer(TimerKind::Heartbeat, self.settings.heartbeat);
+        }
+    }
+
+    pub(super) fn awaits_queued_promise(&self) -> bool {
+        self.proposer.as_ref().is_some_and(|proposer| self.now.mono < proposer.promise_deadline)
+    }
+
+    /// Keeps the other voters from starting ballots, and asks whether their promises are still queued.
+    pub(super) fn extend_phase_1(&mut self, out: &mut Effects) {
+        self.set_timer(TimerKind::Heartbeat, self.settings.heartbeat);
+        for to in self.membership().voters.clone() {
+            if to != self.id {
+                self.send(to, self.hard.promised, Body::AwaitingPromise, None, out);
+            }
         }
     }
 
@@ -281,16 +328,12 @@ impl<R: Rules> Paxos<R> {
             }
         }
 
-        proposer.slots.push(Slot { value: Arc::clone(&value), accepted_by, is_chosen: false, is_overdue: false });
+        let proposed_after = proposer.last_heartbeat;
+        let slot = Slot { value: Arc::clone(&value), accepted_by, is_chosen: false, is_overdue: false, proposed_after };
+        proposer.slots.push(slot);
         out.note(|| Event::Proposed(ballot, value.index, origin));
-        self.send_accepts(&value, &[], out);
-    }
-
-    pub(super) fn send_accepts(&mut self, value: &Arc<Entry>, skipped_nodes: &[NodeId], out: &mut Effects) {
         for to in self.members.membership_at(value.index).voters.clone() {
-            if !skipped_nodes.contains(&to) {
-                self.send(to, self.hard.promised, Body::Accept(Arc::clone(value)), None, out);
-            }
+            self.send(to, self.hard.promised, Body::Accept(Arc::clone(&value)), None, out);
         }
     }
 
@@ -305,9 +348,8 @@ impl<R: Rules> Paxos<R> {
         if bytes > u64::from(limit) {
             return out.respond(proposal.client, proposal.number, Outcome::TooLarge { bytes, limit });
         }
-        let has_space = proposer.queue.len() < self.settings.max_queued as usize
-            && fits_in_buffer(proposer.queued_bytes, proposal.payload.len(), self.settings.max_queued_bytes);
-        if !has_space {
+        let space = queue_space(&self.settings, proposer.queue.len(), proposer.queued_bytes, proposal.payload.len());
+        if !proposer.rejected_commands.admit(self.now.mono, proposal.client, proposal.number, space) {
             return out.respond(proposal.client, proposal.number, Outcome::Overloaded);
         }
 

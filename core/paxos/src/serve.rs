@@ -10,6 +10,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use quorumscope_base::internal::{SendWindow, catch_up_deadline};
+use quorumscope_base::protocol::BACKLOG_BYTES;
 use quorumscope_base::rules::{Rule, Rules};
 use quorumscope_base::snapshot::Snapshot;
 use quorumscope_base::types::{LogIndex, MonoTime, NodeId};
@@ -41,6 +42,10 @@ pub(super) struct Fetcher {
     started_at: MonoTime,
     /// Positions are byte offsets in `snapshot`, or else instances. Stamps are monotonic times.
     window: SendWindow,
+    /// The bytes sent since the window was last empty.
+    sent_bytes: u64,
+    /// The stamp in the peer's latest Fetch, or 0.
+    polled_stamp: u64,
     /// Whether the peer has needed a snapshot. Only then is the log retained for it.
     retains_log: bool,
 }
@@ -56,14 +61,14 @@ impl Fetcher {
 }
 
 impl<R: Rules> Paxos<R> {
-    /// Responds to a peer that has the values up to `peer_chosen`, and `offset` bytes of the snapshot at
-    /// `snapshot_index`.
+    /// Responds to a peer that has the values up to `peer_chosen`, and a snapshot up to `peer_position`. `stamp`
+    /// is that of the poll which has caused the request, or 0.
     pub(super) fn on_fetch(
         &mut self,
         from: NodeId,
         peer_chosen: LogIndex,
-        snapshot_index: LogIndex,
-        offset: u64,
+        peer_position: TransferPosition,
+        stamp: u64,
         out: &mut Effects,
     ) {
         if peer_chosen >= self.last_chosen() {
@@ -72,7 +77,9 @@ impl<R: Rules> Paxos<R> {
 
         let expires_at = catch_up_deadline(self.now.mono, self.settings.max_election_timeout());
         let mut fetcher = match self.fetchers.iter().position(|fetcher| fetcher.node == from) {
-            Some(position) => Fetcher { expires_at, chosen: peer_chosen, ..self.fetchers.remove(position) },
+            Some(position) => {
+                Fetcher { expires_at, chosen: peer_chosen, polled_stamp: stamp, ..self.fetchers.remove(position) }
+            }
             None => Fetcher {
                 node: from,
                 expires_at,
@@ -80,16 +87,18 @@ impl<R: Rules> Paxos<R> {
                 snapshot: None,
                 started_at: self.now.mono,
                 window: SendWindow::starting_at(peer_chosen.0),
+                sent_bytes: 0,
+                polled_stamp: stamp,
                 retains_log: false,
             },
         };
 
-        if self.catch_up.exporter().is_some() && offset == INSTALLING_OFFSET {
+        if self.catch_up.exporter().is_some() && peer_position.offset == INSTALLING_OFFSET {
             fetcher.retains_log = true;
         } else if peer_chosen >= self.log.base().index {
             self.send_values(&mut fetcher, out);
         } else if let Some(newest_snapshot) = self.snapshot_for(&mut fetcher) {
-            self.send_chunks(&mut fetcher, newest_snapshot, TransferPosition { snapshot_index, offset }, out);
+            self.send_chunks(&mut fetcher, newest_snapshot, peer_position, out);
         }
 
         if self.fetchers.len() == MAX_FETCHERS {
@@ -117,19 +126,39 @@ impl<R: Rules> Paxos<R> {
         Some(export)
     }
 
-    /// Advances or rewinds a window, and returns whether it was rewound. A peer repeats its Fetch if it makes no
-    /// progress for a heartbeat interval. A single message is then resent at once, and several only after a timeout.
-    fn update_window(&self, window: &mut SendWindow, position: u64) -> bool {
+    /// Advances or rewinds a fetcher's window, and returns whether it was rewound.
+    ///
+    /// A peer repeats its Fetch if it makes no progress for a heartbeat interval. A single small message is then resent
+    /// at once, and several only after a timeout. More bytes may just be queued on a slow link, and copies would only
+    /// lengthen that queue. So they count as lost only if a poll that followed them has arrived.
+    fn update_window(&mut self, fetcher: &mut Fetcher, position: u64, out: &mut Effects) -> bool {
         let now_us = self.now.mono.0;
+        let window = &mut fetcher.window;
+        let is_bulk = fetcher.sent_bytes > BACKLOG_BYTES;
+        let has_advanced = position > window.acknowledged();
         // Unacknowledged messages that were sent before this time count as lost.
-        let lost_before_us = if position > window.acknowledged() {
+        let lost_before_us = if is_bulk {
+            fetcher.polled_stamp
+        } else if has_advanced {
             0
         } else if position == window.acknowledged() && window.in_flight() == 1 {
             u64::MAX
         } else {
             now_us.saturating_sub(self.settings.min_election_timeout().0)
         };
-        window.on_ack(position, now_us, lost_before_us)
+        let is_rewound = window.on_ack(self.now.mono, position, now_us, lost_before_us);
+
+        if window.in_flight() == 0 {
+            fetcher.sent_bytes = 0;
+        } else if is_bulk && !has_advanced && fetcher.polled_stamp == 0 {
+            self.send(fetcher.node, self.hard.promised, Body::FetchPoll(Some(now_us)), None, out);
+        }
+        is_rewound
+    }
+
+    /// The time until which the acknowledgement of a message that is sent now grows the window.
+    fn ack_due(&self) -> MonoTime {
+        self.now.mono + self.settings.min_election_timeout()
     }
 
     /// Sends as many chosen values as the fetcher's window allows.
@@ -137,14 +166,16 @@ impl<R: Rules> Paxos<R> {
         if fetcher.snapshot.take().is_some() {
             fetcher.window = SendWindow::starting_at(fetcher.chosen.0);
         }
-        self.update_window(&mut fetcher.window, fetcher.chosen.0);
+        self.update_window(fetcher, fetcher.chosen.0, out);
         while let Some(position) = fetcher.window.next_start(self.settings.chunks_in_flight) {
             let max_bytes = u64::from(self.settings.chunk_bytes);
-            let (values, _) = self.log.slice(LogIndex(position).next(), MAX_VALUES_PER_MESSAGE, u64::MAX, max_bytes);
+            let (values, bytes) =
+                self.log.slice(LogIndex(position).next(), MAX_VALUES_PER_MESSAGE, u64::MAX, max_bytes);
             if values.is_empty() {
                 return;
             }
-            fetcher.window.on_sent(position + values.len() as u64, self.now.mono.0);
+            fetcher.sent_bytes += bytes;
+            fetcher.window.on_sent(position + values.len() as u64, self.now.mono.0, self.ack_due());
             self.send(fetcher.node, self.hard.promised, Body::Values(values), None, out);
         }
     }
@@ -152,16 +183,17 @@ impl<R: Rules> Paxos<R> {
     /// Returns the snapshot to send, and positions the fetcher's window in it. The current transfer continues unless it
     /// is obsolete or stuck at byte 0.
     fn select_snapshot(
-        &self,
+        &mut self,
         fetcher: &mut Fetcher,
         newest_snapshot: Arc<Snapshot>,
         peer_position: TransferPosition,
+        out: &mut Effects,
     ) -> Arc<Snapshot> {
         if let Some(current_snapshot) = fetcher.snapshot.take()
             && current_snapshot.meta.index > fetcher.chosen
         {
             let offset = peer_position.offset_in(&current_snapshot);
-            let is_rewound = self.update_window(&mut fetcher.window, offset);
+            let is_rewound = self.update_window(fetcher, offset, out);
             let timeout_us = self.settings.max_election_timeout().0.saturating_mul(FIRST_CHUNK_TIMEOUTS);
             let elapsed = self.now.mono - fetcher.started_at;
             let is_stuck = offset == 0 && is_rewound && elapsed.0 >= timeout_us;
@@ -182,18 +214,23 @@ impl<R: Rules> Paxos<R> {
         peer_position: TransferPosition,
         out: &mut Effects,
     ) {
-        let snapshot = self.select_snapshot(fetcher, newest_snapshot, peer_position);
+        let snapshot = self.select_snapshot(fetcher, newest_snapshot, peer_position, out);
         let total = snapshot.data.len() as u64;
-        let chunk_body = |offset, data| Body::Chunk { meta: Box::new(snapshot.meta.clone()), total, offset, data };
+        let checksum = snapshot.data.checksum();
+        let chunk_body =
+            |offset, data| Body::Chunk { meta: Box::new(snapshot.meta.clone()), total, checksum, offset, data };
 
         // A snapshot that a crash loses may be taken again with other bytes, which the peer would append to these.
-        let snapshot_write = self.catch_up.snapshot_write.filter(|write_id| !self.persist.is_durable(*write_id));
+        // A checksum tells them apart, so then the chunks need not wait for this node's disk, which may hang.
+        let pending_write = self.catch_up.snapshot_write.filter(|write_id| !self.persist.is_durable(*write_id));
+        let snapshot_write = if checksum.is_some() { None } else { pending_write };
         // If a chunk is not available yet, the next Fetch triggers a retry.
         while let Some(offset) = fetcher.window.next_start(self.settings.chunks_in_flight)
             && let Some(data) = snapshot.data.try_read_chunk(offset, self.settings.chunk_bytes)
             && !data.is_empty()
         {
-            fetcher.window.on_sent(offset + data.len() as u64, self.now.mono.0);
+            fetcher.sent_bytes += data.len() as u64;
+            fetcher.window.on_sent(offset + data.len() as u64, self.now.mono.0, self.ack_due());
             self.send(fetcher.node, self.hard.promised, chunk_body(offset, data), snapshot_write, out);
         }
 

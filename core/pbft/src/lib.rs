@@ -85,7 +85,7 @@ use quorumscope_base::crypto::SignatureCheck;
 use quorumscope_base::internal::require;
 use quorumscope_base::log::Log;
 use quorumscope_base::membership::Membership;
-use quorumscope_base::protocol::{self, Input, Protocol, RuleOutcome};
+use quorumscope_base::protocol::{self, Input, Priority, Protocol, RuleOutcome};
 use quorumscope_base::quorum::{ByzantineQuorum, byzantine_quorum};
 use quorumscope_base::rules::{AllOn, Rule, Rules};
 use quorumscope_base::storage::DiskImage;
@@ -276,6 +276,10 @@ impl<R: Rules> Protocol for Pbft<R> {
         }
         let has_new_request = self.kernel.pool.requests() > requests_before;
         self.follow_up(now, has_new_request, out);
+    }
+
+    fn priority(message: &Message) -> Priority<Message> {
+        Priority::urgent_if(message.is_urgent())
     }
 
     fn payload_bytes(message: &Message) -> u64 {

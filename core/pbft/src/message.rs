@@ -203,6 +203,29 @@ impl From<Probe> for Message {
 }
 
 impl Message {
+    /// Whether the message bypasses the queue of a link with a backlog. Votes and requests for data do.
+    #[must_use]
+    pub fn is_urgent(&self) -> bool {
+        match self {
+            Self::Requests(_) | Self::PrePrepare(_) | Self::Committed(_) | Self::Body(..) | Self::Chunk(_) => false,
+            // Evidence can contain whole proposals.
+            Self::Evidence(_) => false,
+            Self::Probe(probe) => probe.is_urgent(),
+            Self::Later { message, .. } => message.is_urgent(),
+            Self::Prepare(_)
+            | Self::Commit(_)
+            | Self::Checkpoint(_)
+            | Self::ViewChange(_)
+            | Self::NewView(_)
+            | Self::StatusReport(_)
+            | Self::Stable(_)
+            | Self::FetchValues(_)
+            | Self::FetchChunk(_)
+            | Self::Complaint(_)
+            | Self::Epoch(_) => true,
+        }
+    }
+
     /// The value that the message carries, with its sequence number.
     pub fn value(&self) -> Option<(Sequence, &Value)> {
         match self {

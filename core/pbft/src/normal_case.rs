@@ -13,7 +13,7 @@ use quorumscope_base::explain;
 use quorumscope_base::protocol::{ApplyResult, Outcome, RuleOutcome};
 use quorumscope_base::rules::{Rule, Rules};
 use quorumscope_base::types::{LogIndex, NodeId, Now, Sequence};
-use quorumscope_bft::internal::{Execution, Watermarks};
+use quorumscope_bft::internal::{Execution, Watermarks, batch_limit_bytes};
 use quorumscope_bft::pool::Admission;
 use quorumscope_bft::{Bundle, Certificate};
 
@@ -135,7 +135,8 @@ impl<R: Rules> Pbft<R> {
 
             // 2. The requests that have waited share one sequence number.
             let settings = &self.config.settings;
-            let bundles = self.kernel.pool.take_unproposed(settings.max_batch_requests, settings.max_batch_bytes);
+            let max_bytes = batch_limit_bytes(settings.max_batch_bytes, self.timers.failed_views);
+            let bundles = self.kernel.pool.take_unproposed(settings.max_batch_requests, max_bytes);
             self.send_pre_prepare(now, bundles, out);
         }
         self.tick_if_due(now, out);

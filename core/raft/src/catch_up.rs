@@ -3,7 +3,7 @@
 //! If a follower needs entries that have been compacted, the leader sends its snapshot in chunks (Raft paper §7). This
 //! implementation adds the following, so that a follower catches up while clients keep writing:
 //! * Chunks are pipelined within a window. The receiver reports how many bytes it has, so an interrupted transfer can
-//!   resume. A new leader starts at byte 0.
+//!   resume, also under a new leader that has the same snapshot.
 //! * During a transfer, heartbeats are empty chunks that poll the receiver's offset. A chunk counts as lost only if the
 //!   reply to a later heartbeat round lacks it, so a slow link causes no retransmissions.
 //! * A transfer that starts again at byte 0 takes the newest snapshot. A transfer that makes progress keeps its
@@ -23,7 +23,7 @@ use quorumscope_base::internal::{SendWindow, catch_up_deadline};
 use quorumscope_base::quorum::QuorumSystem;
 use quorumscope_base::rules::{Rule, Rules};
 use quorumscope_base::snapshot::{Exporter, Snapshot};
-use quorumscope_base::types::{LogIndex, NodeId, Now, Term};
+use quorumscope_base::types::{LogIndex, MonoTime, NodeId, Now, Term};
 
 use crate::extensions::flow_control::{Mode, OutgoingSnapshot, Retention};
 use crate::message::{AppendEntries, InstallOutcome, InstallSnapshot, InstallSnapshotReply, Message};
@@ -69,11 +69,13 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
             None => Event::SnapshotTransferStarted { follower, next, base, index, bytes },
             Some(edge) => Event::ProjectionSent { edge: edge.node, index, bytes },
         });
-        self.send_chunks(position, out);
+        // Only the first chunk leaves now, and its delay says little about the link.
+        self.send_chunks(position, MonoTime(0), out);
     }
 
     /// Fills the follower's window with chunks. If the data is not available yet, the next reply triggers a retry.
-    fn send_chunks(&mut self, position: usize, out: &mut Effects) {
+    /// Chunks that are acknowledged before `due` grow the window.
+    fn send_chunks(&mut self, position: usize, due: MonoTime, out: &mut Effects) {
         let term = self.hard.current_term;
         let round = self.round();
         let settings = self.config.snapshots;
@@ -83,7 +85,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
             && let Some(data) = sending.snapshot.data.try_read_chunk(offset, settings.chunk_bytes)
             && !data.is_empty()
         {
-            sending.window.on_sent(offset + data.len() as u64, round);
+            sending.window.on_sent(offset + data.len() as u64, round, due);
             out.send(progress.node, chunk(&sending.snapshot, term, round, offset, data), None);
         }
     }
@@ -139,7 +141,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         // Continue with the next chunks, or with the entries after the snapshot.
         explain!(out, "snapshot-reply.done", reply.outcome == InstallOutcome::Installed, [follower, reply.index]);
         match reply.outcome {
-            InstallOutcome::Received { offset } => self.on_received(follower, reply, offset, was_silent, out),
+            InstallOutcome::Received { offset } => self.on_received(now, follower, reply, offset, was_silent, out),
             InstallOutcome::Installed => self.on_matched(follower, position, reply.index, out),
             // This reply carries the follower's newer term, which `observe_term` has already adopted.
             InstallOutcome::StaleTerm => {}
@@ -150,6 +152,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
     /// the follower until this reply.
     fn on_received(
         &mut self,
+        now: Now,
         follower: NodeId,
         reply: &InstallSnapshotReply,
         offset: u64,
@@ -176,7 +179,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         if reply.index != index || offset > sending.snapshot.data.len() as u64 {
             return ignore(follower, IgnoreReason::Outdated, out);
         }
-        if sending.window.on_ack(offset, round, horizon) {
+        if sending.window.on_ack(now.mono, offset, round, horizon) {
             if offset == 0 && index < newest {
                 return self.restart_transfer(position, out);
             }
@@ -188,7 +191,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         {
             return self.transfer(position, export, out);
         }
-        self.send_chunks(position, out);
+        self.send_chunks(position, now.mono + self.config.election_timeout.1, out);
     }
 
     /// Ends log retention for followers that have caught up or are silent, and releases the outdated snapshots of
@@ -238,5 +241,6 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
 fn chunk(snapshot: &Snapshot, term: Term, round: u64, offset: u64, data: Bytes) -> Message {
     let meta = snapshot.meta.clone();
     let total = snapshot.data.len() as u64;
-    Message::InstallSnapshot(Box::new(InstallSnapshot { term, meta, total, offset, data, round }))
+    let checksum = snapshot.data.checksum();
+    Message::InstallSnapshot(Box::new(InstallSnapshot { term, meta, total, checksum, offset, data, round }))
 }

@@ -131,7 +131,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
             return;
         }
 
-        if !self.extensions_admit_proposals(proposals, out) {
+        if !self.extensions_admit_proposals(now, proposals, out) {
             return;
         }
 
@@ -280,6 +280,9 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         }
 
         let position = self.extensions_on_reply(now, follower, reply);
+        if reply.outcome == AppendOutcome::Alive {
+            return;
+        }
 
         // The paper's `success` is `Matched`. Any other outcome gives the reason for a rejection.
         explain!(out, "append-reply.success", matches!(reply.outcome, AppendOutcome::Matched(_)), [follower]);
@@ -296,7 +299,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
                 self.on_mismatch(follower, rejected, hint, out);
             }
             // `observe_term` has already adopted the follower's newer term.
-            AppendOutcome::StaleTerm => {}
+            AppendOutcome::StaleTerm | AppendOutcome::Alive => {}
             AppendOutcome::OtherSubscription => self.on_subscription_mismatch(follower, out),
         }
     }

@@ -57,7 +57,8 @@ pub use config::{Config, ConfigError, SnapshotConfig};
 pub use event::Event;
 pub use message::{
     AppendEntries, AppendEntriesReply, AppendOutcome, FeedEdge, InstallOutcome, InstallSnapshot, InstallSnapshotReply,
-    Message, ReadIndex, ReadIndexReply, ReadToken, Relay, Relayed, RequestVote, RequestVoteReply, TimeoutNow,
+    KeepAlive, Message, ReadIndex, ReadIndexReply, ReadToken, Relay, Relayed, RequestVote, RequestVoteReply,
+    TimeoutNow,
 };
 pub use profile::Profile;
 use quorumscope_base::internal::require;
@@ -66,7 +67,7 @@ use quorumscope_base::protocol::{self, Input, Protocol};
 use quorumscope_base::quorum::QuorumSystem;
 pub use quorumscope_base::rules::{AllOn, Rule, RuleKind, Rules, Switches};
 use quorumscope_base::storage::DiskImage;
-use quorumscope_base::types::{MonoTime, NodeId, Now, TimeDelta, WriteId};
+use quorumscope_base::types::{MonoTime, NodeId, Now, Term, TimeDelta, WriteId};
 use quorumscope_base::usage::BufferUsage;
 pub use reason::{CommitReason, FollowerReason, IgnoreReason, Limit, SnapshotReason, TimerReason, VoteRejection};
 use report::ignore;
@@ -124,8 +125,16 @@ impl<R: Rules, Q: QuorumSystem> Protocol for Raft<R, Q> {
         self.discount_clock_jump(time);
     }
 
+    fn heartbeat_round(&self) -> Option<(Term, u64)> {
+        if matches!(self.role, Role::Leader(_)) { Some((self.hard.current_term, self.round())) } else { None }
+    }
+
     fn throttle(&self, message: &mut Message) -> bool {
         self.strip_entries(message)
+    }
+
+    fn priority(message: &Message) -> protocol::Priority<Message> {
+        message.priority()
     }
 
     fn status(&self) -> protocol::Status<Infallible> {
@@ -238,6 +247,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
             Message::FeedEdge(feed) => self.on_feed_edge(now, from, feed, out),
             Message::Relay(order) => self.on_relay(now, from, order, out),
             Message::Relayed(relayed) => self.on_relayed(now, from, relayed, out),
+            Message::KeepAlive(keep_alive) => self.on_keep_alive(now, from, keep_alive, out),
         }
     }
 

@@ -364,7 +364,8 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
             | Message::TimeoutNow(_)
             | Message::FeedEdge(_)
             | Message::Relay(_)
-            | Message::Relayed(_) => from != self.id,
+            | Message::Relayed(_)
+            | Message::KeepAlive(_) => from != self.id,
             Message::PreVoteReply(_) | Message::RequestVoteReply(_) => {
                 from != self.id && self.membership().is_voter(from)
             }

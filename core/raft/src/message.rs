@@ -6,6 +6,7 @@
 
 use bytes::Bytes;
 use quorumscope_base::entry::Entries;
+use quorumscope_base::protocol::Priority;
 use quorumscope_base::snapshot::{LogBase, SnapshotMeta};
 use quorumscope_base::types::{Digest, Incarnation, LogIndex, NodeId, Term, TimeDelta};
 use serde::{Deserialize, Serialize};
@@ -42,6 +43,8 @@ pub enum Message {
     Relay(Box<Relay>),
     /// AppendEntries forwarded by a feeder on the leader's behalf. The receiver replies directly to the leader.
     Relayed(Box<Relayed>),
+    /// Goes ahead of a heartbeat that waits behind bulk data ([`Priority`]). `AppendEntriesReply` is its reply.
+    KeepAlive(KeepAlive),
 }
 
 /// Arguments of a RequestVote RPC (Figure 2, §5.2) or a pre-vote (thesis §9.6).
@@ -117,6 +120,17 @@ pub enum AppendOutcome {
     StaleTerm,
     /// The edge's store was not created for the request's subscription, so the edge needs a new snapshot.
     OtherSubscription,
+    /// The request was a keep-alive, so the logs were not compared.
+    Alive,
+}
+
+/// The part of a heartbeat that does not depend on the messages before it.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct KeepAlive {
+    /// The leader's term.
+    pub term: Term,
+    /// The leader's latest heartbeat round, as in `AppendEntries`.
+    pub round: u64,
 }
 
 /// Replicates entries to an edge.
@@ -164,6 +178,8 @@ pub struct InstallSnapshot {
     pub meta: SnapshotMeta,
     /// Size of the complete snapshot, in bytes.
     pub total: u64,
+    /// Identifies the snapshot's bytes, so that the leader of a later term can continue the transfer.
+    pub checksum: Option<Digest>,
     /// Byte offset of this chunk in the snapshot.
     pub offset: u64,
     /// The chunk. Empty in a heartbeat, which polls the follower for its offset.
@@ -257,6 +273,34 @@ impl Message {
             Self::FeedEdge(feed) => feed.append.term,
             Self::Relay(order) => order.append.term,
             Self::Relayed(relayed) => relayed.append.term,
+            Self::KeepAlive(keep_alive) => keep_alive.term,
+        }
+    }
+
+    /// Entries and chunks stay in order, and so do the heartbeats that check whether they have arrived.
+    pub(crate) fn priority(&self) -> Priority<Self> {
+        let with_keep_alive = |term, round| Priority::OrderedWithKeepAlive(Self::KeepAlive(KeepAlive { term, round }));
+        match self {
+            Self::AppendEntries(append) if append.entries.is_empty() => with_keep_alive(append.term, append.round),
+            Self::InstallSnapshot(poll) if poll.data.is_empty() => with_keep_alive(poll.term, poll.round),
+            Self::FeedEdge(feed) if feed.append.entries.is_empty() => {
+                with_keep_alive(feed.append.term, feed.append.round)
+            }
+            Self::AppendEntries(_) | Self::InstallSnapshot(_) | Self::FeedEdge(_) | Self::Relayed(_) => {
+                Priority::Ordered
+            }
+            // A feeder can forward only the entries that it has received.
+            Self::Relay(_) => Priority::Ordered,
+            Self::PreVote(_)
+            | Self::PreVoteReply(_)
+            | Self::RequestVote(_)
+            | Self::RequestVoteReply(_)
+            | Self::AppendEntriesReply(_)
+            | Self::InstallSnapshotReply(_)
+            | Self::ReadIndex(_)
+            | Self::ReadIndexReply(_)
+            | Self::TimeoutNow(_)
+            | Self::KeepAlive(_) => Priority::Urgent,
         }
     }
 

@@ -66,7 +66,16 @@ struct Thresholds {
 #[derive(Clone, Debug)]
 struct IncomingSnapshot {
     term: Term,
+    checksum: Option<Digest>,
     assembly: SnapshotReceiver,
+}
+
+impl IncomingSnapshot {
+    /// Whether `install` is a chunk of this snapshot. For a chunk of another term, only the checksum can show that.
+    fn has_bytes_of(&self, install: &InstallSnapshot) -> bool {
+        let has_same_checksum = install.checksum.is_some() && install.checksum == self.checksum;
+        (self.term == install.term || has_same_checksum) && self.assembly.is_same_snapshot(&install.meta, install.total)
+    }
 }
 
 impl SnapshotState {
@@ -258,6 +267,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         let is_current = install.term >= self.hard.current_term;
         explain!(out, "snapshot.term", is_current, [install.term, self.hard.current_term]);
         if !is_current {
+            self.salvage_chunk(install);
             out.note(|| Event::MessageIgnored { from: leader, reason: IgnoreReason::StaleTerm });
             return self.reply_to_chunk(leader, (index, 0), InstallOutcome::StaleTerm, LogIndex::ZERO, out);
         }
@@ -320,6 +330,20 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         self.install(now, leader, install.round, snapshot, out);
     }
 
+    /// Keeps the data of a rejected chunk if it belongs to the incoming snapshot. Only a current leader can have that
+    /// snapshot installed.
+    ///
+    /// On a slow link, an election overtakes the chunks that are queued. Without them, a transfer would never end if
+    /// elections came more often than the queue drains.
+    fn salvage_chunk(&mut self, install: &InstallSnapshot) {
+        let settings = self.config.snapshots;
+        if let Some(incoming) = &mut self.snapshots.incoming
+            && incoming.has_bytes_of(install)
+        {
+            incoming.assembly.add(install.offset, &install.data, settings.chunks_in_flight, settings.chunk_bytes);
+        }
+    }
+
     /// Acknowledges a snapshot whose entries the node already has. The snapshot proves that they are committed.
     fn skip_snapshot(&mut self, leader: NodeId, install: &InstallSnapshot, out: &mut Effects) {
         let index = install.meta.index;
@@ -339,15 +363,10 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
 
     /// Adds a chunk to the incoming snapshot and returns the number of bytes received. A different snapshot replaces
     /// the incoming one if it has a higher index or comes from a newer leader.
-    ///
-    /// A transfer never continues in another term. Two nodes may encode one state differently, for example a hash map,
-    /// so equal metadata does not imply equal bytes.
     fn accept_chunk(&mut self, leader: NodeId, install: &InstallSnapshot, out: &mut Effects) -> Option<u64> {
         let known = self.snapshots.incoming.as_ref();
         let settings = self.config.snapshots;
-        let same = known.is_some_and(|incoming| {
-            incoming.term == install.term && incoming.assembly.is_same_snapshot(&install.meta, install.total)
-        });
+        let same = known.is_some_and(|incoming| incoming.has_bytes_of(install));
         let older = known.is_some_and(|incoming| {
             install.term <= incoming.term && install.meta.index <= incoming.assembly.meta().index
         });
@@ -368,12 +387,14 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
                 return None;
             };
             self.drop_chunks(leader, Some(install.meta.index), out);
-            self.snapshots.incoming = Some(IncomingSnapshot { term: install.term, assembly });
+            self.snapshots.incoming =
+                Some(IncomingSnapshot { term: install.term, checksum: install.checksum, assembly });
         }
         explain!(out, "snapshot.create", !same, [install.total]);
 
         // 3. Add the chunk at its offset.
         let incoming = self.snapshots.incoming.as_mut()?;
+        incoming.term = install.term;
         explain!(out, "snapshot.write", !install.data.is_empty(), [install.offset, install.data.len()]);
         incoming.assembly.add(install.offset, &install.data, settings.chunks_in_flight, settings.chunk_bytes);
         Some(incoming.assembly.offset())

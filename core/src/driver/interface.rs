@@ -202,6 +202,7 @@ pub enum Output {
     Submitted,
     /// For metrics: a request has completed.
     Completed(Completion),
-    /// For the operator: a peer has lost entries that it had acknowledged.
+    /// A peer has lost entries that it had acknowledged, and must not vote until it is repaired. Each message that shows
+    /// the loss repeats this output.
     PeerLostEntries(LogLoss),
 }

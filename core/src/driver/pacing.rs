@@ -5,6 +5,8 @@
 
 use std::collections::VecDeque;
 
+use quorumscope_base::internal::{Space, Waitlist};
+
 use super::Driver;
 use super::interface::{Context, Output};
 use super::watchdog::SWEEP_INTERVAL;
@@ -37,6 +39,8 @@ pub(super) struct Pacer {
     credit_bytes: Option<i64>,
     waiting: VecDeque<Proposal>,
     waiting_bytes: u64,
+    /// The rejected proposals. Without it, local retries would take all space that a sweep frees.
+    waitlist: Waitlist,
     next_snapshot: MonoTime,
 }
 
@@ -52,7 +56,7 @@ impl Pacer {
     }
 
     /// Replaces `proposals` with those that may enter the log now, oldest first. Returns the rejected ones.
-    fn admit(&mut self, proposals: &mut Vec<Proposal>) -> Vec<Proposal> {
+    fn admit(&mut self, now: MonoTime, proposals: &mut Vec<Proposal>) -> Vec<Proposal> {
         let mut rejected = Vec::new();
         let Some(credit_bytes) = &mut self.credit_bytes else {
             proposals.splice(..0, self.waiting.drain(..));
@@ -66,11 +70,19 @@ impl Pacer {
             if is_duplicate {
                 continue;
             }
-            if self.waiting_bytes >= MAX_WAITING_BYTES {
-                rejected.push(proposal);
+            // The last proposal may cross the limit in any case, so the spare slot is the one after it.
+            let space = if self.waiting_bytes < MAX_WAITING_BYTES {
+                Space::Free
+            } else if self.waiting_bytes - self.waiting.back().map_or(0, memory_bytes) < MAX_WAITING_BYTES {
+                Space::Spare
             } else {
+                Space::Full
+            };
+            if self.waitlist.admit(now, proposal.client, proposal.number, space) {
                 self.waiting_bytes += memory_bytes(&proposal);
                 self.waiting.push_back(proposal);
+            } else {
+                rejected.push(proposal);
             }
         }
 
@@ -122,7 +134,7 @@ impl Driver {
     /// Holds back the proposals that exceed the pace, and adds the earlier ones that are due.
     pub(super) fn apply_pacing(&mut self, cx: &Context<'_>, proposals: &mut Vec<Proposal>) {
         let Some(pacer) = self.pacer() else { return };
-        for rejected in pacer.admit(proposals) {
+        for rejected in pacer.admit(cx.now, proposals) {
             self.on_response(cx, (rejected.client, rejected.number), Outcome::Overloaded);
         }
     }
@@ -145,12 +157,16 @@ mod tests {
 
     /// Offers proposals of `PROPOSAL_BYTES`. Returns the numbers of the admitted and of the rejected ones.
     fn offer(pacer: &mut Pacer, numbers: &[u64]) -> [Vec<u64>; 2] {
+        offer_at(pacer, MonoTime(0), numbers)
+    }
+
+    fn offer_at(pacer: &mut Pacer, now: MonoTime, numbers: &[u64]) -> [Vec<u64>; 2] {
         let proposal = |number: &u64| Proposal {
             payload: vec![0; PROPOSAL_BYTES].into(),
             ..Proposal::open_session(ClientId(1), RequestNumber(*number))
         };
         let mut proposals = numbers.iter().map(proposal).collect();
-        let rejected = pacer.admit(&mut proposals);
+        let rejected = pacer.admit(now, &mut proposals);
         [proposals, rejected].map(|list| list.iter().map(|proposal| proposal.number.0).collect())
     }
 
@@ -161,6 +177,14 @@ mod tests {
         assert_eq!(offer(&mut pacer, &[1, 2, 3, 4, 5, 2]), [vec![1], vec![5]]);
         pacer.refill(BUDGET / 2);
         assert_eq!(offer(&mut pacer, &[5, 6]), [vec![2, 3, 4, 5, 6], vec![]]);
+    }
+
+    #[test]
+    fn rejected_proposal_has_its_turn() {
+        let mut pacer = Pacer { budget_bytes: BUDGET, is_peer_catching_up: true, ..Pacer::default() };
+        pacer.refill(BUDGET);
+        assert_eq!(offer(&mut pacer, &[1, 2, 3, 4, 5]), [vec![1], vec![5]]);
+        assert_eq!(offer_at(&mut pacer, MonoTime(1), &[6, 7, 5]), [vec![], vec![7]]);
     }
 
     #[test]

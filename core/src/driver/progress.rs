@@ -7,10 +7,10 @@ use super::disk_pressure::DiskPressure;
 use super::interface::{Context, Output, Packet, ProtocolFamily};
 use super::reports::ProgressReport;
 use super::request::RequestId;
-use super::tracker::{LogLoss, ProgressHint};
+use super::tracker::ProgressHint;
 use super::watchdog::{Sample, Stall};
 use crate::log::Log;
-use crate::types::{LogIndex, MonoTime, NodeId, TimeDelta};
+use crate::types::{LogIndex, MonoTime, NodeId, Term, TimeDelta};
 
 /// The minimum interval between two probes.
 const PROBE_INTERVAL: TimeDelta = TimeDelta::from_secs(2);
@@ -37,9 +37,10 @@ pub(super) struct Probe {
 }
 
 impl Driver {
-    /// Records the evidence from a message. `log` is the log after the replica has handled the message.
-    pub fn on_hint(&mut self, from: NodeId, hint: ProgressHint, log: &Log) {
-        if let Some(loss) = self.tracker.on_hint(from, hint, log) {
+    /// Records the evidence from a message. `log` and the protocol's
+    /// [`heartbeat_round`](crate::protocol::Protocol::heartbeat_round) are those after the replica has handled it.
+    pub fn on_hint(&mut self, from: NodeId, hint: ProgressHint, heartbeat_round: Option<(Term, u64)>, log: &Log) {
+        if let Some(loss) = self.tracker.on_hint(from, hint, heartbeat_round, log) {
             self.outputs.push_back(Output::PeerLostEntries(loss));
         }
     }
@@ -76,12 +77,6 @@ impl Driver {
     #[must_use]
     pub fn acknowledged(&self) -> Vec<(NodeId, LogIndex)> {
         self.tracker.acknowledged()
-    }
-
-    /// The peers that have lost acknowledged entries.
-    #[must_use]
-    pub fn losses(&self) -> Vec<LogLoss> {
-        self.tracker.losses()
     }
 
     pub(super) fn acknowledged_by(&self, cx: &Context<'_>, peer: NodeId) -> LogIndex {

@@ -50,7 +50,7 @@ impl ProgressReports {
         Self { incarnation, last_index_at_start, ..Self::default() }
     }
 
-    /// Records a peer's report. Returns any newly detected loss.
+    /// Records a peer's report. Returns any loss that the report shows.
     pub(super) fn on_report(
         &mut self,
         now: MonoTime,

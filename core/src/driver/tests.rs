@@ -90,6 +90,7 @@ impl Leader {
             driver.on_hint(
                 NodeId(peer),
                 ProgressHint::DurableThrough(ResponseOrder::default(), LogIndex(index)),
+                None,
                 &self.log,
             );
         }

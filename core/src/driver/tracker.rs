@@ -1,7 +1,8 @@
 //! Detects whether this replica has caught up and whether a peer has lost acknowledged entries.
 //!
-//! [`ProgressTracker`] infers both from Raft and Paxos messages, and from the `reports` of Byzantine replicas. Only
-//! health and availability checks use the results. The protocols do not, so a wrong result cannot violate safety.
+//! [`ProgressTracker`] infers both from Raft and Paxos messages, and from the `reports` of Byzantine replicas. The
+//! protocols do not use the results. But a node stops voting after a reported loss, so such a report must be true
+//! however the network delays, reorders and duplicates messages.
 
 #[cfg(test)]
 mod tests;
@@ -27,10 +28,7 @@ pub enum ProgressHint {
     EndsExactlyAt(ResponseOrder, LogIndex),
 }
 
-/// Orders one peer's responses, which may arrive out of order. A later term may overwrite acknowledged entries.
-///
-/// The peer must receive the requests in order, as it does over a connection. Otherwise its earlier response to a
-/// later request can look like a loss.
+/// Identifies the request that a peer's response belongs to. A later term may overwrite acknowledged entries.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ResponseOrder {
     /// The term of the response.
@@ -44,19 +42,20 @@ pub struct ResponseOrder {
 pub struct LogLoss {
     /// The peer.
     pub node: NodeId,
+    /// The term of the acknowledgement. Zero under a Byzantine protocol.
+    pub term: Term,
     /// The last index that the peer had acknowledged.
     pub acknowledged: LogIndex,
     /// The last index that the peer had afterwards.
     pub held: LogIndex,
-    /// Whether the entries are still missing. Even a peer that has recovered them has forgotten its votes.
-    pub is_missing: bool,
 }
 
 #[derive(Clone, Debug, Default)]
 struct Peer {
-    order: ResponseOrder,
+    /// The latest request that had been sent when `acknowledged` arrived. The peer may have responded to any request up
+    /// to this one before it had the entries, so only a response to a later one can show a loss.
+    last_sent: ResponseOrder,
     acknowledged: LogIndex,
-    loss: Option<LogLoss>,
 }
 
 /// Tracks this replica's catch-up progress and its peers' durable logs.
@@ -71,19 +70,27 @@ pub(super) struct ProgressTracker {
 }
 
 impl ProgressTracker {
-    /// Records the evidence from a message that the replica has handled. Returns any newly detected loss.
-    pub fn on_hint(&mut self, from: NodeId, hint: ProgressHint, log: &Log) -> Option<LogLoss> {
+    /// Records the evidence from a message that the replica has handled. Returns any loss that the message shows.
+    pub fn on_hint(
+        &mut self,
+        from: NodeId,
+        hint: ProgressHint,
+        heartbeat_round: Option<(Term, u64)>,
+        log: &Log,
+    ) -> Option<LogLoss> {
         match hint {
             ProgressHint::Commit(index, term) => {
                 let is_current = self.has_reached_commit || term.is_none_or(|term| log.term_at(index) == Some(term));
                 self.on_commit(index, is_current, log.last_index());
             }
             ProgressHint::CommitAtLeast(index) => self.on_commit(index, false, log.last_index()),
-            ProgressHint::DurableThrough(order, index) => self.on_durable_through(from, order, index),
+            ProgressHint::DurableThrough(order, index) => {
+                self.on_durable_through(from, last_sent(order.term, heartbeat_round), index)
+            }
             ProgressHint::EndsAtOrBefore(order, index) => return self.on_log_ends_by(from, order, index),
             ProgressHint::EndsExactlyAt(order, index) => {
                 let loss = self.on_log_ends_by(from, order, index);
-                self.on_durable_through(from, order, index);
+                self.on_durable_through(from, last_sent(order.term, heartbeat_round), index);
                 return loss;
             }
         }
@@ -93,7 +100,7 @@ impl ProgressTracker {
     /// On a leader, takes the node's own commit index as the catch-up target.
     pub fn on_own_commit(&mut self, commit: LogIndex, term: Option<Term>, log: &Log) {
         if !self.has_reached_commit {
-            self.on_hint(NodeId::default(), ProgressHint::Commit(commit, term), log);
+            self.on_hint(NodeId::default(), ProgressHint::Commit(commit, term), None, log);
         }
     }
 
@@ -105,29 +112,23 @@ impl ProgressTracker {
         }
     }
 
-    pub(super) fn on_durable_through(&mut self, node: NodeId, order: ResponseOrder, index: LogIndex) {
+    pub(super) fn on_durable_through(&mut self, node: NodeId, last_sent: ResponseOrder, index: LogIndex) {
         let peer = self.peers.entry(node).or_default();
-        if order.term > peer.order.term {
-            peer.order = order;
+        if last_sent.term > peer.last_sent.term {
+            *peer = Peer { last_sent, acknowledged: index };
+        } else if last_sent.term == peer.last_sent.term && index > peer.acknowledged {
+            peer.last_sent.round = peer.last_sent.round.max(last_sent.round);
             peer.acknowledged = index;
-        } else if order.term == peer.order.term {
-            peer.order.round = peer.order.round.max(order.round);
-            peer.acknowledged = peer.acknowledged.max(index);
-        }
-        if let Some(loss) = &mut peer.loss {
-            loss.is_missing &= index < loss.acknowledged;
         }
     }
 
-    pub(super) fn on_log_ends_by(&mut self, node: NodeId, order: ResponseOrder, held: LogIndex) -> Option<LogLoss> {
-        let peer = self.peers.get_mut(&node)?;
-        let is_later_response = order.term == peer.order.term && order.round > peer.order.round;
-        let is_already_reported = peer.loss.is_some_and(|loss| loss.is_missing);
-        if !is_later_response || held >= peer.acknowledged || is_already_reported {
+    pub(super) fn on_log_ends_by(&self, node: NodeId, order: ResponseOrder, held: LogIndex) -> Option<LogLoss> {
+        let Peer { last_sent, acknowledged } = *self.peers.get(&node)?;
+        let is_later_request = order.term == last_sent.term && order.round > last_sent.round;
+        if !is_later_request || held >= acknowledged {
             return None;
         }
-        peer.loss = Some(LogLoss { node, acknowledged: peer.acknowledged, held, is_missing: true });
-        peer.loss
+        Some(LogLoss { node, term: order.term, acknowledged, held })
     }
 
     /// The index that the replica must apply to catch up. May equal `applied` while the commit index is unknown.
@@ -146,9 +147,13 @@ impl ProgressTracker {
     pub fn acknowledged_by(&self, peer: NodeId) -> Option<LogIndex> {
         self.peers.get(&peer).map(|peer| peer.acknowledged)
     }
+}
 
-    pub fn losses(&self) -> Vec<LogLoss> {
-        self.peers.values().filter_map(|peer| peer.loss).collect()
+/// The latest request that this replica has sent in `term`. Once it no longer leads that term, any may have been.
+fn last_sent(term: Term, heartbeat_round: Option<(Term, u64)>) -> ResponseOrder {
+    match heartbeat_round {
+        Some((current_term, round)) if current_term == term => ResponseOrder { term, round },
+        _ => ResponseOrder { term, round: u64::MAX },
     }
 }
 
@@ -169,7 +174,9 @@ impl ProgressHint {
                         let first_missing = if term.is_some() { rejected } else { first };
                         Some(Self::EndsAtOrBefore(order, LogIndex(first_missing.0.saturating_sub(1))))
                     }
-                    raft::AppendOutcome::StaleTerm | raft::AppendOutcome::OtherSubscription => None,
+                    raft::AppendOutcome::StaleTerm
+                    | raft::AppendOutcome::OtherSubscription
+                    | raft::AppendOutcome::Alive => None,
                 }
             }
             raft::Message::PreVote(_)
@@ -181,7 +188,8 @@ impl ProgressHint {
             | raft::Message::ReadIndexReply(_)
             | raft::Message::TimeoutNow(_)
             | raft::Message::FeedEdge(_)
-            | raft::Message::Relay(_) => None,
+            | raft::Message::Relay(_)
+            | raft::Message::KeepAlive(_) => None,
         }
     }
 
@@ -200,7 +208,12 @@ impl ProgressHint {
             | paxos::Body::Accept(_)
             | paxos::Body::Accepted(_)
             | paxos::Body::Rejected
-            | paxos::Body::Fetch { .. } => None,
+            | paxos::Body::Fetch { .. }
+            | paxos::Body::KeepAlive(_)
+            | paxos::Body::KeepAliveReply(_)
+            | paxos::Body::AwaitingPromise
+            | paxos::Body::PromiseSent { .. }
+            | paxos::Body::FetchPoll(_) => None,
         }
     }
 }

@@ -100,7 +100,15 @@ fn sample_frames() -> Vec<Frame> {
         round: 5,
     });
     let data = Bytes::from_static(b"part");
-    let install = raft::InstallSnapshot { term: Term(3), meta: sample_meta(), total: 9, offset: 5, data, round: 2 };
+    let install = raft::InstallSnapshot {
+        term: Term(3),
+        meta: sample_meta(),
+        total: 9,
+        checksum: None,
+        offset: 5,
+        data,
+        round: 2,
+    };
     let install = raft::Message::InstallSnapshot(Box::new(install));
     let proposal = Proposal {
         client: ClientId(1),

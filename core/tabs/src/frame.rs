@@ -15,7 +15,7 @@ use crate::trust::{self, Address, Credential, Key, Room};
 pub const PATH: &str = "/tab";
 
 /// The first byte of every frame. Incremented whenever the format of a frame or encrypted message changes.
-pub const VERSION: u8 = 11;
+pub const VERSION: u8 = 12;
 
 /// The fragment size of encrypted messages, so that a relay needs only small buffers for untrusted clients.
 pub const FRAGMENT_BYTES: usize = 32 << 10;

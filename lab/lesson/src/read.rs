@@ -99,6 +99,7 @@ impl Lesson {
             return Err(surplus.error(format!("a lesson can have at most {MAX_PAGES} pages")));
         }
 
+        reject_expectations(file)?;
         let mut pages: Vec<Page> = Vec::new();
         for table in tables {
             pages.push(read_page(table, pages.last())?);
@@ -112,6 +113,20 @@ impl Lesson {
             layer: Layer::from_table(text, file.table("")?, &["page", "scenario"]),
         })
     }
+}
+
+/// Rejects the expectations among a lesson's scenario keys and in its steps, because nothing would check them.
+fn reject_expectations(scenario: Value<'_>) -> ParseResult<()> {
+    match find_expectation(scenario) {
+        Some(value) => Err(value.error("a lesson cannot have \"expect\"; use the \"events\" of a page")),
+        None => Ok(()),
+    }
+}
+
+/// Returns the first `expect` of a scenario or of its steps.
+pub(crate) fn find_expectation(scenario: Value<'_>) -> Option<Value<'_>> {
+    let steps = scenario.get("step").map(Value::items).unwrap_or_default();
+    scenario.get("expect").or_else(|| steps.into_iter().find_map(|step| step.get("expect")))
 }
 
 fn read_page(table: Value<'_>, previous_page: Option<&Page>) -> ParseResult<Page> {
@@ -132,7 +147,10 @@ fn read_page(table: Value<'_>, previous_page: Option<&Page>) -> ParseResult<Page
     }
 
     let overrides = match table.get("with") {
-        Some(value) => Layer::from_table(table.file, value.table("with.nodes = 3")?, &[]),
+        Some(value) => {
+            reject_expectations(value)?;
+            Layer::from_table(table.file, value.table("with.nodes = 3")?, &[])
+        }
         None => Layer::default(),
     };
     let show = match (table.get("show"), previous_page) {

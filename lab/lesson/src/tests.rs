@@ -135,3 +135,14 @@ fn misspelt_page_header_is_detected_as_lesson() {
     }
     assert!(!Lesson::is_lesson("name = \"[[page]]\"\n[[step]]\n"));
 }
+
+#[test]
+fn expectation_that_nothing_checks_is_rejected() {
+    for keys in ["expect = [{ at = '1s', leaders = 2 }]", "step = [{ at = '1s', expect = { leaders = 2 } }]"] {
+        let page = "[[page]]\nat = '1s'\ntext = 'A'\nask = 'B'\nwhy = 'C'\nchoices = [{ say = 'D' }, { say = 'E' }]";
+        for file in [format!("name = 'A'\n{keys}\n{page}"), format!("name = 'A'\n{page}\nwith.{keys}")] {
+            let message = Lesson::read(&file).expect_err(&file).to_string();
+            assert!(message.contains("a lesson cannot have \"expect\""), "{message}");
+        }
+    }
+}

@@ -12,7 +12,7 @@ use quorumscope_node::net::peers::Peers;
 use quorumscope_node::runtime::handle::Handle;
 use quorumscope_node::runtime::hooks::{Hooks, NoHooks};
 use quorumscope_node::runtime::observed::TraceSpan;
-use quorumscope_node::runtime::{self, NodeError, Options, Tracing};
+use quorumscope_node::runtime::{self, NodeError, Options, StopReason, Tracing};
 use quorumscope_node::setup::config::NodeConfig;
 use quorumscope_node::setup::kind::ClusterKind;
 use tokio::net::{TcpListener, TcpSocket};
@@ -43,8 +43,8 @@ pub struct Daemon {
 }
 
 impl Daemon {
-    /// Starts a node from a formatted data directory. If the Raft log is corrupt, waits until it has been repaired from
-    /// a peer.
+    /// Starts a node from a formatted data directory. If the Raft log is corrupt or has lost entries, waits until it
+    /// has been repaired from a peer.
     ///
     /// # Errors
     /// Fails if the configuration is invalid, the data directory is unusable, or a listen address cannot be bound.
@@ -60,7 +60,7 @@ impl Daemon {
         check_kind(&config)?;
         let opened = runtime::open(&config.replica()).await?;
         let (listener, api) = listen(&config)?;
-        let (peers, packets) = Peers::start(&config.replica(), opened.incarnation).await?;
+        let (peers, packets) = Peers::start(&config.replica(), opened.store.clone()).await?;
         let (tracing, spans) = span_queue(&config);
         let tabs = tabs::connect_if_configured(&config)?;
 
@@ -103,9 +103,16 @@ impl Daemon {
         self.api
     }
 
-    /// Waits until the node or its API fails and returns the reason. The process should then exit.
+    /// Waits until the node or its API fails and returns the reason. The process should then exit, unless the node
+    /// [needs a repair](Self::needs_repair).
     pub async fn failure(&mut self) -> String {
         wait_for_failure(&self.node, &mut self.tasks).await
+    }
+
+    /// Whether the node has failed because it lost entries. Stopping it and starting it again repairs its log.
+    #[must_use]
+    pub fn needs_repair(&self) -> bool {
+        matches!(self.node.stop_reason(), Some(StopReason::NeedsRepair(_)))
     }
 
     /// Shuts down gracefully: transfers leadership, completes pending writes, and releases the data directory and

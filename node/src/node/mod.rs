@@ -93,13 +93,13 @@ impl<S: StateMachine> Node<S> {
     /// Starts a node on the current Tokio runtime. `initial` creates the state that precedes the first command, and
     /// must create the same state on every node and at every start.
     ///
-    /// The function returns before a leader is elected; requests wait for one. If a Raft node's log is corrupt, it
-    /// first waits until a peer has repaired the log.
+    /// The function returns before a leader is elected; requests wait for one. If a Raft node's log is corrupt or
+    /// has [lost entries](crate::StopReason::NeedsRepair), it first waits until a peer has repaired the log.
     ///
     /// # Errors
     /// Fails if the configuration is invalid, the peer address is in use, or the data directory is not initialized, is
     /// in use, or belongs to another node or state machine. Returns [`NodeError::DataLoss`] if it is damaged beyond
-    /// repair. After an error, the state is dropped and the data directory is unlocked.
+    /// repair, or if peers have reported such a loss. After an error, the state is dropped and the data directory is unlocked.
     ///
     /// # Examples
     ///
@@ -363,8 +363,8 @@ fn start_runtime(
             ..thread.into_options().await?
         };
         let (peers, packets) = match listener {
-            Some(listener) => Peers::start_on(listener, &config, opened.incarnation)?,
-            None => Peers::start(&config, opened.incarnation).await?,
+            Some(listener) => Peers::start_on(listener, &config, opened.store.clone())?,
+            None => Peers::start(&config, opened.store.clone()).await?,
         };
 
         let disk = opened.disk.clone();

@@ -20,6 +20,7 @@ use super::{Event, Machine};
 use crate::net::peers::Peers;
 use crate::os::clock::Clock;
 use crate::storage::disk::Disk;
+use crate::storage::loss::LostEntries;
 use crate::storage::writer::Writer;
 
 /// The parts of a replica that its driver reads.
@@ -179,8 +180,18 @@ impl<P: NativeProtocol> Replica<P> {
                 Output::Completed(completion) => {
                     self.monitor.on_request_completed(now, completion, self.executor.hook.applying)
                 }
-                Output::PeerLostEntries(loss) => report_log_loss(loss, self.group.map(|group| group.0)),
+                Output::PeerLostEntries(loss) => self.on_peer_lost_entries(loss),
             }
+        }
+    }
+
+    fn on_peer_lost_entries(&self, LogLoss { node, term, acknowledged, held }: LogLoss) {
+        let Some(peers) = &self.peers else { return };
+        let group = self.group.map(|group| group.0);
+        if peers.on_lost_entries(node, LostEntries { group, term, acknowledged, held }) {
+            let acknowledged = acknowledged.0;
+            let held = held.0;
+            tracing::error!(peer = %node, group, acknowledged, held, "a peer has lost entries that it acknowledged");
         }
     }
 
@@ -188,8 +199,11 @@ impl<P: NativeProtocol> Replica<P> {
         if matches!(packet, driver::Packet::TakeOver) {
             tracing::info!(peer = %to, "transferring leadership");
         }
+        // These reports are a Byzantine replica's heartbeats. Without them, its peers conclude that they have no quorum.
+        let is_urgent = matches!(packet, driver::Packet::Progress(_));
         let packet = Packet::<()>::Driver(packet);
         let is_sent = match &self.peers {
+            Some(peers) if is_urgent => outbound.push_on(peers.urgent_lane(to), peers, to, self.group, &packet),
             Some(peers) => outbound.push(peers, to, self.group, &packet),
             None => false,
         };
@@ -206,12 +220,6 @@ impl<P: NativeProtocol> Replica<P> {
         }
         self.executor.on_bundle(self.node, bundle);
     }
-}
-
-fn report_log_loss(loss: LogLoss, group: Option<u32>) {
-    let acknowledged = loss.acknowledged.0;
-    let held = loss.held.0;
-    tracing::error!(peer = %loss.node, group, acknowledged, held, "a peer has lost entries that it acknowledged");
 }
 
 /// Returns the currently connected peers.

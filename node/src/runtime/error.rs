@@ -90,6 +90,10 @@ pub enum StopReason {
         /// The finding and its remedy.
         message: String,
     },
+    /// A Raft leader has found that the node lost entries, as described. The next start repairs its log from a peer.
+    NeedsRepair(String),
+    /// Peers know that the node has lost data, so it must not run under its ID again. The message has the remedy.
+    DataLoss(String),
     /// A write to the data directory has failed with this error.
     Storage(String),
     /// The node itself has failed, as described.
@@ -100,9 +104,11 @@ impl fmt::Display for StopReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Shutdown => f.write_str("it was shut down"),
-            Self::StateMachine(message) | Self::Diverged { message, .. } | Self::Internal(message) => {
-                f.write_str(message)
-            }
+            Self::StateMachine(message)
+            | Self::Diverged { message, .. }
+            | Self::NeedsRepair(message)
+            | Self::DataLoss(message)
+            | Self::Internal(message) => f.write_str(message),
             Self::InvalidSnapshot => executor::StopReason::InvalidSnapshot.fmt(f),
             Self::Storage(error) => executor::StopReason::Storage(error.clone()).fmt(f),
         }
@@ -122,6 +128,7 @@ impl StopReason {
             executor::StopReason::InvalidSnapshot => Self::InvalidSnapshot,
             executor::StopReason::Diverged { index } => Self::Diverged { index: *index, message: reason.to_string() },
             executor::StopReason::Storage(error) => Self::Storage(error.clone()),
+            executor::StopReason::DataLoss(message) => Self::DataLoss(message.clone()),
             executor::StopReason::Invariant(_)
             | executor::StopReason::WriterExited
             | executor::StopReason::JoinRejected(_) => Self::Internal(reason.to_string()),

@@ -9,6 +9,7 @@
 use std::any::Any;
 use std::fmt;
 use std::ops::Deref;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -24,6 +25,7 @@ use super::protocols::NativeProtocol;
 use super::{GroupId, Replicas, StopReason};
 use crate::net::link::LinkEvent;
 use crate::net::peers::Inbox;
+use crate::storage::peer_records::PeerRecords;
 use crate::storage::writer::WriteProgress;
 
 /// Maximum number of requests, and of packets, per turn, so that timers and the disk are not starved.
@@ -217,6 +219,8 @@ pub struct RunningNode {
     pub(super) task: JoinHandle<()>,
     /// One channel for each writer thread. It closes when the thread has released its store.
     pub(super) writers: Vec<watch::Receiver<WriteProgress>>,
+    /// `None` if the relay carries the node's messages.
+    pub(super) records: Option<Arc<PeerRecords>>,
 }
 
 impl RunningNode {
@@ -237,6 +241,9 @@ impl RunningNode {
 
     async fn wait_for_exit(&mut self) {
         let _ = (&mut self.task).await;
+        if let Some(records) = self.records.take() {
+            let _ = tokio::task::spawn_blocking(move || records.close()).await;
+        }
         for progress in &mut self.writers {
             while progress.changed().await.is_ok() {}
         }

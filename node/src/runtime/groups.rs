@@ -20,8 +20,8 @@ use super::packet::Packet;
 use super::replica::ReplicaSettings;
 use super::shared_log::SharedWriter;
 use super::{Event, Extension, GroupId, NodeError, NodeSettings, Options, Replica, Replicas, RunningNode};
-use super::{StartError, repair, settings};
-use crate::net::peers::{Inbox, Peers};
+use super::{StartError, own_loss, repair, settings};
+use crate::net::peers::{Inbox, LocalStore, Peers};
 use crate::os::clock::Clock;
 use crate::os::entropy::random_seed;
 use crate::setup::config::ReplicaConfig;
@@ -54,6 +54,8 @@ pub struct OpenedGroups {
     pub incarnation: Incarnation,
     /// The ID of the first group's store, which changes each time that it is formatted.
     pub store_id: u32,
+    /// The argument for [`Peers::start`].
+    pub store: LocalStore,
     log: SharedLog,
     groups: Vec<(GroupSpec, OpenedStore)>,
 }
@@ -68,31 +70,57 @@ pub fn disk_settings(config: &ReplicaConfig, name: &str) -> DiskSettings {
     settings
 }
 
-/// Opens the stores of all groups. If a group's log is corrupt, waits until it has been repaired from a voter.
+/// Opens the stores of all groups. If a group's log is corrupt or has lost entries, waits until it has been repaired from a voter.
 pub async fn open(config: &ReplicaConfig, groups: Vec<GroupSpec>) -> Result<OpenedGroups, NodeError> {
     for group in &groups {
         group.raft.validate().map_err(StartError::from)?;
     }
 
     let disks: Vec<_> = groups.iter().map(|group| group.disk.clone()).collect();
-    let (log, stores) = loop {
+    let mark = own_loss::pending_repair(config)?;
+    let mut opened = loop {
         let (position, damage) = match SharedLog::open(&disks) {
             Err(OpenError { group: Some(position), error: StoreError::Damaged(damage) }) => (position, damage),
             result => break result.map_err(|failure| failure.error)?,
         };
-        let voters = other_voters(config.node.id, disks.clone())?;
-        if voters.is_empty() || groups[position].is_local {
-            return Err(StoreError::Unusable(format!("{}, and no known peer has this group", damage.detail)).into());
-        }
-        let source = repair::ImageSource { group: Some(groups[position].id), trusted_peers: Some(voters) };
-        repair::from_peer(config, None, &damage, source, |image| SharedLog::repair(&disks, position, image)).await?;
+        let source = image_source(config, &groups[position], &disks, &damage.detail)?;
+        let install = |image| SharedLog::repair(&disks, position, image);
+        repair::from_peer(config, None, &damage.detail, source, install).await?;
     };
 
+    if let Some(mark) = &mark {
+        drop(opened);
+        let damage = mark.to_string();
+        for (position, group) in groups.iter().enumerate() {
+            let Some(acknowledged) = mark.acknowledged_in(Some(group.id.0)) else { continue };
+            let source = image_source(config, group, &disks, &damage)?;
+            let install = |image| SharedLog::refill(&disks, position, acknowledged, image);
+            repair::from_peer(config, None, &damage, source, install).await?;
+        }
+        opened = SharedLog::open(&disks).map_err(|failure| failure.error)?;
+    }
+
+    let (log, stores) = opened;
     let (incarnation, store_id) = match stores.first() {
         Some((store, image)) => (image.incarnation, store.id()),
         None => (Incarnation::default(), 0),
     };
-    Ok(OpenedGroups { incarnation, store_id, log, groups: groups.into_iter().zip(stores).collect() })
+    let store = own_loss::finish_opening(config, store_id, incarnation, mark)?;
+    Ok(OpenedGroups { incarnation, store_id, store, log, groups: groups.into_iter().zip(stores).collect() })
+}
+
+/// The peers that can repair `group`. Fails if there are none.
+fn image_source(
+    config: &ReplicaConfig,
+    group: &GroupSpec,
+    disks: &[DiskSettings],
+    damage: &str,
+) -> Result<repair::ImageSource, StoreError> {
+    let voters = other_voters(config.node.id, disks.to_vec())?;
+    if voters.is_empty() || group.is_local {
+        return Err(StoreError::Unusable(format!("{damage}, and no known peer has this group")));
+    }
+    Ok(repair::ImageSource { group: Some(group.id), trusted_peers: Some(voters) })
 }
 
 /// The other voters according to the first intact store. A federation does not trust its other members.
@@ -215,6 +243,14 @@ impl Groups {
     pub fn send(&mut self, to: NodeId, message: Bytes) {
         if let Some(peers) = &self.peers {
             self.outbound.push(peers, to, Some(GroupId::FIRST), &Packet::<()>::Extension(message));
+        }
+    }
+
+    /// Like [`Self::send`], for a small message that must not wait behind bulk data.
+    pub fn send_urgent(&mut self, to: NodeId, message: Bytes) {
+        if let Some(peers) = &self.peers {
+            let lane = peers.urgent_lane(to);
+            self.outbound.push_on(lane, peers, to, Some(GroupId::FIRST), &Packet::<()>::Extension(message));
         }
     }
 }

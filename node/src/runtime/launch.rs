@@ -22,13 +22,14 @@ use super::replica::ReplicaSettings;
 use super::signatures::Keys;
 use super::tabs::TabRoom;
 use super::verification::Verification;
-use super::{Machine, NodeError, Replicas, RunningNode, StartError, Tracing, repair, settings};
+use super::{Machine, NodeError, Replicas, RunningNode, StartError, Tracing, own_loss, repair, settings};
 use crate::net::link::RelayAddress;
-use crate::net::peers::{Inbox, Peers};
+use crate::net::peers::{Inbox, LocalStore, Peers};
 use crate::os::clock::Clock;
 use crate::os::entropy::random_seed;
 use crate::setup::config::{InitialRole, ProtocolKind, ReplicaConfig};
-use crate::storage::disk::{Disk, DiskStore, StorableState};
+use crate::storage::disk::{Disk, DiskStore, OpenedStore, StorableState};
+use crate::storage::loss::LossMark;
 use crate::storage::store::{Store, StoreError};
 
 /// Settings for starting a node.
@@ -91,6 +92,8 @@ impl Options {
 pub struct OpenedNode {
     /// The number of times that the store has been opened.
     pub incarnation: Incarnation,
+    /// The argument for [`Peers::start`].
+    pub store: LocalStore,
     /// The index of the last entry in the store.
     pub last_index: LogIndex,
     /// The store's snapshot.
@@ -103,13 +106,13 @@ pub struct OpenedNode {
 type Starter = dyn FnOnce((Peers, Inbox), Options) -> Result<RunningNode, NodeError> + Send;
 
 impl OpenedNode {
-    /// Starts the node on the transport that [`Peers::start`] returned for this incarnation.
+    /// Starts the node on the transport that [`Peers::start`] returned for `store`.
     pub fn start(self, transport: (Peers, Inbox), options: Options) -> Result<RunningNode, NodeError> {
         (self.start)(transport, options)
     }
 }
 
-/// Opens a formatted data directory. If the Raft log is corrupt, waits until it has been repaired from a peer.
+/// Opens a formatted data directory. If the Raft log is corrupt or has lost entries, waits until it has been repaired from a peer.
 ///
 /// The future is boxed so that the five event loops are compiled in this crate, not in each caller.
 #[must_use]
@@ -123,58 +126,77 @@ pub(crate) fn open_on<'a>(
     config: &'a ReplicaConfig,
 ) -> BoxFuture<'a, Result<OpenedNode, NodeError>> {
     Box::pin(async move {
+        let mark = own_loss::pending_repair(config)?;
         match config.cluster.protocol {
             ProtocolKind::Raft => {
                 let raft = settings::raft(config)?;
-                let store = match open_store_in_background(config).await {
-                    Err(StoreError::Damaged(damage)) if !damage.has_peers => {
-                        Err(StoreError::Unusable(format!("{}, and the node has no peer", damage.detail)))
-                    }
-                    Err(StoreError::Damaged(damage)) => {
-                        let install = |image| DiskStore::repair(&settings::disk(config), image);
-                        repair::from_peer(config, listener, &damage, repair::ImageSource::default(), install).await?;
-                        open_store_in_background(config).await
-                    }
-                    store => store,
-                };
-                let (store, image) = store?;
-                Ok(new_opened_node::<Raft>(config, raft, None, store, image))
+                let (store, image) = open_raft_store(listener, config, mark.as_ref()).await?;
+                new_opened_node::<Raft>(config, raft, None, (store, image), mark)
             }
             ProtocolKind::Paxos => {
                 let paxos = settings::paxos(config)?;
                 let (store, image) = open_store_in_background(config).await?;
-                Ok(new_opened_node::<paxos::Paxos<AllOn>>(config, paxos, None, store, image))
+                new_opened_node::<paxos::Paxos<AllOn>>(config, paxos, None, (store, image), None)
             }
             ProtocolKind::Pbft => {
                 let (pbft, keys) = settings::pbft(config)?;
                 let (store, image) = open_store_in_background(config).await?;
-                Ok(new_opened_node::<Epochs<pbft::Pbft<AllOn>>>(config, pbft, Some(keys), store, image))
+                new_opened_node::<Epochs<pbft::Pbft<AllOn>>>(config, pbft, Some(keys), (store, image), None)
             }
             ProtocolKind::HotStuff => {
                 let (hotstuff, keys) = settings::hotstuff(config)?;
                 let (store, image) = open_store_in_background(config).await?;
-                Ok(new_opened_node::<Epochs<hotstuff::HotStuff<AllOn>>>(config, hotstuff, Some(keys), store, image))
+                new_opened_node::<Epochs<hotstuff::HotStuff<AllOn>>>(config, hotstuff, Some(keys), (store, image), None)
             }
             ProtocolKind::Hybrid => {
                 let (hybrid, keys) = settings::hybrid(config)?;
                 let (store, image) = open_store_in_background(config).await?;
-                Ok(new_opened_node::<Epochs<hybrid::Hybrid<AllOn>>>(config, hybrid, Some(keys), store, image))
+                new_opened_node::<Epochs<hybrid::Hybrid<AllOn>>>(config, hybrid, Some(keys), (store, image), None)
             }
         }
     })
 }
 
+/// Opens a Raft node's store, after any repair that it needs.
+async fn open_raft_store(
+    listener: Option<&TcpListener>,
+    config: &ReplicaConfig,
+    mark: Option<&LossMark>,
+) -> Result<OpenedStore, NodeError> {
+    let disk = settings::disk(config);
+    let opened = match open_store_in_background(config).await {
+        Err(StoreError::Damaged(damage)) if !damage.has_peers => {
+            Err(StoreError::Unusable(format!("{}, and the node has no peer", damage.detail)))
+        }
+        Err(StoreError::Damaged(damage)) => {
+            let install = |image| DiskStore::repair(&disk, image);
+            repair::from_peer(config, listener, &damage.detail, repair::ImageSource::default(), install).await?;
+            open_store_in_background(config).await
+        }
+        opened => opened,
+    }?;
+
+    let Some(mark) = mark else { return Ok(opened) };
+    let Some(acknowledged) = mark.acknowledged_in(None) else { return Ok(opened) };
+    drop(opened);
+    let install = |image| DiskStore::refill(&disk, acknowledged, image);
+    repair::from_peer(config, listener, &mark.to_string(), repair::ImageSource::default(), install).await?;
+    Ok(open_store_in_background(config).await?)
+}
+
+/// `repaired_loss` is the mark for which the store has just been repaired.
 fn new_opened_node<P: NativeProtocol>(
     config: &ReplicaConfig,
     protocol: P::Config,
     keys: Option<Keys>,
-    store: DiskStore<P::Hard>,
-    image: DiskImage<P::Hard>,
-) -> OpenedNode
+    (store, image): (DiskStore<P::Hard>, DiskImage<P::Hard>),
+    repaired_loss: Option<LossMark>,
+) -> Result<OpenedNode, NodeError>
 where
     P::Hard: StorableState,
 {
     let incarnation = image.incarnation;
+    let local_store = own_loss::finish_opening(config, store.id(), incarnation, repaired_loss)?;
     let last_index = image.last_index();
     let snapshot = image.snapshot.clone();
     let disk = store.disk();
@@ -210,7 +232,7 @@ where
         replicas.add(settings, (store, &image), options)?;
         Ok(replicas.spawn(None))
     };
-    OpenedNode { incarnation, last_index, snapshot, disk, start: Box::new(start) }
+    Ok(OpenedNode { incarnation, store: local_store, last_index, snapshot, disk, start: Box::new(start) })
 }
 
 /// Starts a Raft node without direct peer connections. Its relay, if it has one, carries its messages.

@@ -36,6 +36,7 @@ mod monitor;
 pub mod observed;
 pub mod offline;
 mod operator;
+mod own_loss;
 pub mod packet;
 mod protocols;
 mod relay;

@@ -4,18 +4,21 @@
 
 use std::time::Duration;
 
-use quorumscope_core::driver::{LogLoss, Stall};
+use quorumscope_core::driver::Stall;
 use quorumscope_core::membership::Membership;
 use quorumscope_core::protocols::hybrid::threat::Level;
 use quorumscope_core::record::{Detail, NodeStatus, Role};
 use quorumscope_core::types::{LogIndex, NodeId};
 
+use super::GroupId;
 use super::failed_snapshots::SnapshotFailure;
 use crate::storage::disk::Disk;
 
 /// A point-in-time view of a node's state.
 #[derive(Clone, Debug)]
 pub struct Observation {
+    /// The replica's group. `None` on a node with one group.
+    pub group: Option<GroupId>,
     /// Role, term, leader, indexes, follower progress (on a leader) and protocol-specific details.
     pub status: NodeStatus,
     /// The index of the last log entry.
@@ -53,8 +56,6 @@ pub struct Observation {
     pub peers_have_leader: bool,
     /// The last index that each peer acknowledged to this node.
     pub acknowledged: Vec<(NodeId, LogIndex)>,
-    /// The peers that have lost acknowledged entries.
-    pub losses: Vec<LogLoss>,
     /// Why the node is not keeping up with its cluster, or `None` if it is.
     pub stall: Option<Stall>,
     /// The other voters that lack an entry that was committed over 5 s ago. Empty on a Raft or Paxos follower.

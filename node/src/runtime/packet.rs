@@ -9,6 +9,7 @@ use bytes::Bytes;
 use quorumscope_core::client::request::Bundle;
 use quorumscope_core::driver::{self, DiskPressure};
 use quorumscope_core::executor::Outgoing;
+use quorumscope_core::protocol::Priority;
 use quorumscope_core::record::DropReason;
 use quorumscope_core::types::{MonoTime, NodeId, RecordId};
 use serde::de::DeserializeOwned;
@@ -18,11 +19,8 @@ use super::Replica;
 use super::byzantine::Notice;
 use super::operator::OperatorPacket;
 use super::protocols::NativeProtocol;
-use super::replica::CachedImage;
-use crate::net::peers::Peers;
-
-/// Chunk size for transferring a disk image.
-const CHUNK_BYTES: usize = 1 << 20;
+use super::repair::{CHUNK_BYTES, CachedImage};
+use crate::net::peers::{Lane, Peers};
 
 /// A payload of several packets is sent before it would exceed this size.
 const MAX_BATCH_BYTES: usize = 256 << 10;
@@ -98,11 +96,11 @@ pub fn take_packet<M: DeserializeOwned>(payload: &mut &[u8], has_groups: bool) -
     Some((group, packet))
 }
 
-/// The packets of one turn, joined into one payload for each peer. Many small payloads would cost more to frame, queue
+/// The packets of one turn, joined into one payload for each link. Many small payloads would cost more to frame, queue
 /// and receive than to process.
 #[derive(Debug, Default)]
 pub(super) struct Outbound {
-    batches: Vec<(NodeId, Batch)>,
+    batches: Vec<(NodeId, Lane, Batch)>,
 }
 
 #[derive(Debug, Default)]
@@ -120,10 +118,22 @@ impl Outbound {
         group: Option<GroupId>,
         packet: &Packet<M>,
     ) -> bool {
+        self.push_on(Lane::Main, peers, to, group, packet)
+    }
+
+    /// Like [`Self::push`], in any lane.
+    pub(super) fn push_on<M: Serialize>(
+        &mut self,
+        lane: Lane,
+        peers: &Peers,
+        to: NodeId,
+        group: Option<GroupId>,
+        packet: &Packet<M>,
+    ) -> bool {
         let size = packet.max_size();
-        let mut batch = match self.batches.iter().position(|(peer, _)| *peer == to) {
+        let mut batch = match self.batches.iter().position(|(peer, batch_lane, _)| (*peer, *batch_lane) == (to, lane)) {
             Some(position) => {
-                let (_, batch) = self.batches.swap_remove(position);
+                let (.., batch) = self.batches.swap_remove(position);
                 batch
             }
             None if peers.is_linked(to) => Batch::default(),
@@ -134,19 +144,19 @@ impl Outbound {
         let exceeds_size = batch.packet_count > 0 && batch.payload.len() + size > MAX_BATCH_BYTES;
         if batch.packet_count == MAX_BATCH_PACKETS || exceeds_size {
             let full_batch = std::mem::take(&mut batch);
-            peers.send(to, full_batch.payload.into());
+            peers.send_on(lane, to, full_batch.payload.into());
         }
 
         batch.payload.reserve(size);
         batch.payload = packet.append_to(batch.payload, group);
         batch.packet_count += 1;
-        self.batches.push((to, batch));
+        self.batches.push((to, lane, batch));
         true
     }
 
     pub(super) fn flush(&mut self, peers: &Peers) {
-        for (to, batch) in self.batches.drain(..) {
-            peers.send(to, batch.payload.into());
+        for (to, lane, batch) in self.batches.drain(..) {
+            peers.send_on(lane, to, batch.payload.into());
         }
     }
 }
@@ -168,7 +178,8 @@ impl<P: NativeProtocol> Replica<P> {
                 let hint = P::progress_hint(&message);
                 self.executor.on_message(from, RecordId { origin: from, sequence }, message);
                 if let Some(hint) = hint {
-                    self.driver.on_hint(from, hint, self.executor.log());
+                    let heartbeat_round = self.executor.protocol().heartbeat_round();
+                    self.driver.on_hint(from, hint, heartbeat_round, self.executor.log());
                 }
             }
             Packet::Replica(notice) => self.on_notice(from, notice),
@@ -184,16 +195,37 @@ impl<P: NativeProtocol> Replica<P> {
         }
     }
 
+    /// Adds a keep-alive for each outgoing heartbeat that will wait behind bulk data.
+    pub(super) fn add_keep_alives(&mut self) {
+        let Some(peers) = &self.peers else { return };
+        let mut keep_alives = Vec::new();
+        for outgoing in &self.executor.outbox().messages {
+            if let Priority::OrderedWithKeepAlive(keep_alive) = P::priority(&outgoing.message)
+                && peers.urgent_lane(outgoing.to) == Lane::Express
+            {
+                keep_alives.push((outgoing.to, keep_alive));
+            }
+        }
+        for (to, keep_alive) in keep_alives {
+            self.executor.inject_message(to, keep_alive);
+        }
+    }
+
     /// Sends outgoing messages directly if possible, otherwise through the relay. The protocols retransmit lost ones.
     pub(super) fn send_messages(&mut self, outbound: &mut Outbound) {
         let mut messages = std::mem::take(&mut self.executor.outbox().messages);
         for outgoing in messages.drain(..) {
             let Outgoing { id, to, .. } = outgoing;
             let is_sent = match &self.peers {
-                Some(peers) if self.group.is_some() => {
-                    outbound.push(peers, to, self.group, &Packet::Message(id.sequence, outgoing.message))
+                Some(peers) => {
+                    let is_urgent = matches!(P::priority(&outgoing.message), Priority::Urgent);
+                    let lane = if is_urgent { peers.urgent_lane(to) } else { Lane::Main };
+                    let packet = Packet::Message(id.sequence, outgoing.message);
+                    match self.group {
+                        Some(_) => outbound.push_on(lane, peers, to, self.group, &packet),
+                        None => peers.send_on(lane, to, packet.encode()),
+                    }
                 }
-                Some(peers) => peers.send(to, Packet::Message(id.sequence, outgoing.message).encode()),
                 None => self.send_by_relay(outgoing),
             };
             if !is_sent {
@@ -222,8 +254,8 @@ impl<P: NativeProtocol> Replica<P> {
         }
         let Some(peers) = self.peers.clone() else { return };
         let group = self.group;
-        let new_image = || CachedImage { created_at: self.clock.now().mono, encoded: Arc::default() };
-        let CachedImage { created_at, encoded } = self.state.cached_image.get_or_insert_with(new_image).clone();
+        let CachedImage { created_at, encoded, .. } =
+            CachedImage::for_request(&mut self.state.cached_image, self.clock.now().mono, offset);
         let image = if encoded.get().is_none() { Some(self.executor.image()) } else { None };
 
         tokio::task::spawn_blocking(move || {

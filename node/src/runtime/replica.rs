@@ -3,10 +3,9 @@
 //! `requests` handles local clients, `packet` direct peer connections, `relay` the relay, and `tabs` browser tabs.
 
 use std::collections::VecDeque;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
 use quorumscope_core::crypto::{Signer, Verifier};
 use quorumscope_core::driver::{self, Driver, ProposeError};
 use quorumscope_core::executor::{RecordingExecutor, StopReason};
@@ -31,6 +30,7 @@ use super::operator::ForwardedRequests;
 use super::packet::Outbound;
 use super::protocols::NativeProtocol;
 use super::relay::Reporting;
+use super::repair::CachedImage;
 use super::shared_log::SharedWriter;
 use super::signatures::Keys;
 use super::tabs::TabRoom;
@@ -161,15 +161,6 @@ pub(super) struct ReplicaState {
     durable_in_store: Option<WriteId>,
     /// The last write that the executor knows to be durable.
     reported_durable: Option<WriteId>,
-}
-
-/// An encoded disk image.
-#[derive(Clone, Debug)]
-pub(super) struct CachedImage {
-    /// Identifies the image to the peer that fetches it.
-    pub(super) created_at: MonoTime,
-    /// Empty until a background thread has encoded the image.
-    pub(super) encoded: Arc<OnceLock<Bytes>>,
 }
 
 impl<P: NativeProtocol> Replica<P> {
@@ -452,6 +443,7 @@ impl<P: NativeProtocol> Replica<P> {
             self.start_checkpoints(now);
         }
 
+        self.add_keep_alives();
         self.publish_records();
         self.send_to_tabs(now);
         self.send_messages(outbound);

@@ -51,6 +51,8 @@ pub struct Replicas<P: NativeProtocol> {
     pub(super) wakeup: Arc<Notify>,
     /// The reason for the node's first fatal error.
     pub(super) fatal: watch::Sender<Option<Fatal>>,
+    /// Set as soon as peers have shown a loss of data. `fatal` follows once that fact is stored.
+    pub(super) has_lost_data: bool,
     requests: mpsc::WeakSender<LoopRequest>,
     /// The channels that `spawn` moves into the event loop.
     inboxes: Option<Inboxes>,
@@ -85,6 +87,7 @@ impl<P: NativeProtocol> Replicas<P> {
             events: Vec::new(),
             wakeup: Arc::default(),
             fatal: watch::Sender::new(None),
+            has_lost_data: false,
             requests: sender.downgrade(),
             inboxes: Some(Inboxes { _request_sender: sender, requests: receiver, packets }),
             next_sweep: MonoTime(0),
@@ -126,8 +129,9 @@ impl<P: NativeProtocol> Replicas<P> {
             let log_times = self.replicas.iter().map(|replica| replica.executor.last_log_time());
             peers.resume_clock(log_times.max().unwrap_or_default());
         }
+        let records = self.peers.as_ref().map(Peers::records);
         let task = tokio::spawn(EventLoop { replicas: self, extension }.run(requests, packets).in_current_span());
-        RunningNode { handle, task, writers }
+        RunningNode { handle, task, writers, records }
     }
 
     /// Stops all replicas with a fatal error.
@@ -158,7 +162,7 @@ impl<P: NativeProtocol> Replicas<P> {
     }
 
     pub(super) fn has_failed(&self) -> bool {
-        self.fatal.borrow().is_some()
+        self.has_lost_data || self.fatal.borrow().is_some()
     }
 
     pub(super) fn has_input(&self) -> bool {
@@ -276,6 +280,9 @@ impl<P: NativeProtocol> Replicas<P> {
         }
         self.next_sweep = now + SWEEP_INTERVAL;
 
+        // A reporter may have become a voter since its report.
+        self.check_loss_reports();
+
         // The groups share a disk, so one notice covers all of them.
         let has_space = self.replicas.iter().all(|replica| replica.disk.has_free_space());
         let was_full = self.disk_pressure.is_full(self.node);
@@ -301,6 +308,9 @@ impl<P: NativeProtocol> Replicas<P> {
 
     /// Submits the requests of this turn, starts the writes, and then sends messages and responses.
     pub(super) fn handle_outputs(&mut self) {
+        if self.peers.as_ref().is_some_and(Peers::has_new_loss_report) {
+            self.check_loss_reports();
+        }
         self.sync_clock();
         let now = self.clock.now().mono;
         for replica in &mut self.replicas {

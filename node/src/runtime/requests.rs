@@ -2,11 +2,10 @@
 
 use std::sync::Arc;
 
-use bytes::Bytes;
 use quorumscope_core::driver::{DiskPressure, Driver};
 use quorumscope_core::membership::MembershipChange;
 use quorumscope_core::record::Body;
-use quorumscope_core::types::{LogIndex, MonoTime, NodeId, TimeDelta};
+use quorumscope_core::types::{LogIndex, MonoTime, NodeId};
 use tokio::sync::oneshot;
 
 use super::Replica;
@@ -67,9 +66,7 @@ impl<P: NativeProtocol> Replica<P> {
         self.expire_receipts();
         self.poll_exports(now);
         self.retry_failed_snapshot(now);
-        if let Some(image) = &self.state.cached_image
-            && image.created_at + image_lifetime(image.encoded.get()) < now
-        {
+        if self.state.cached_image.as_ref().is_some_and(|image| image.is_abandoned(now)) {
             self.state.cached_image = None;
         }
         self.with_driver(now, |driver, cx| driver.sweep(cx, disk_pressure));
@@ -93,6 +90,7 @@ impl<P: NativeProtocol> Replica<P> {
         let snapshot = self.executor.snapshot();
         let peers = self.peers.iter().flat_map(|peers| peers.list());
         Observation {
+            group: self.group,
             status: self.executor.status(),
             last_index: self.executor.log().last_index(),
             catching_up_to: health.catching_up_to,
@@ -111,19 +109,8 @@ impl<P: NativeProtocol> Replica<P> {
             epoch: self.protocol().epochs().map(|(proofs, _)| proofs.len() as u64),
             peers_have_leader: health.peers_have_leader,
             acknowledged: self.driver.acknowledged(),
-            losses: self.driver.losses(),
             stall: health.stall,
             lagging_voters: self.query_driver(Driver::lagging_voters),
         }
     }
-}
-
-/// How long an encoded image is cached: two seconds plus the time to transfer it at 10 MB/s. An image that is still
-/// being encoded gets a minute.
-fn image_lifetime(encoded: Option<&Bytes>) -> TimeDelta {
-    const BYTES_PER_MICROSECOND: u64 = 10;
-
-    let Some(encoded) = encoded else { return TimeDelta::from_secs(60) };
-    let transfer_us = encoded.len() as u64 / BYTES_PER_MICROSECOND;
-    TimeDelta(TimeDelta::from_secs(2).0 + transfer_us)
 }

@@ -32,11 +32,13 @@ pub(crate) const RETAINED_ENTRIES: u32 = 64;
 /// A state on disk also retains the entries since its previous snapshot. This many more take at most about 8 MiB.
 const RETAINED_ENTRIES_ON_DISK: u32 = 8;
 
-const CHUNK_BYTES: u32 = 1 << 20;
+/// The most state or log in one message, unless a single item is larger. A dropped connection loses the message in
+/// transit, so each must be short: this takes half a second at 1 Mbit/s.
+pub(super) const CHUNK_BYTES: u32 = 64 << 10;
 
-/// Chunks in flight to one peer. This carries 100 MB/s at a round-trip time of 80 ms, and fills a quarter of a link's
-/// send queue.
-const CHUNKS_IN_FLIGHT: u32 = 8;
+/// The most chunks in flight to one peer. This carries 100 MB/s at a round-trip time of 80 ms, and fills a quarter of a
+/// link's send queue. The window stays smaller on a slow link.
+const CHUNKS_IN_FLIGHT: u32 = 128;
 
 /// Fits the largest value that the API accepts, plus its key and session header.
 const MAX_ENTRY_BYTES: u32 = (1 << 20) + (16 << 10);
@@ -127,6 +129,7 @@ pub fn raft(config: &ReplicaConfig) -> Result<raft::Config<AllOn>, NodeError> {
         snapshots: snapshot_config(config),
         zones,
         max_entries_per_append: 1_024,
+        max_bytes_per_append: CHUNK_BYTES,
         max_entry_bytes: MAX_ENTRY_BYTES,
         ..raft_timing(config)
     };

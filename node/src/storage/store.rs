@@ -127,6 +127,9 @@ pub enum StoreError {
     /// The store is corrupt and cannot be repaired from a peer.
     #[error("the store is damaged beyond repair: {0}")]
     Unusable(String),
+    /// Peers have reported that the store has lost data, which no peer can restore.
+    #[error("{0}")]
+    ReportedLoss(String),
     /// A peer's image cannot repair the store.
     #[error("{0}; try another peer, or try again later")]
     RepairRejected(#[from] RepairRejection),
@@ -139,10 +142,13 @@ pub enum StoreError {
 }
 
 impl StoreError {
-    /// Whether the store is missing or corrupt.
+    /// Whether the store is missing or corrupt, or is known to have lost data.
     #[must_use]
     pub fn is_loss(&self) -> bool {
-        matches!(self, Self::NotFormatted | Self::LostTail { .. } | Self::Damaged(_) | Self::Unusable(_))
+        matches!(
+            self,
+            Self::NotFormatted | Self::LostTail { .. } | Self::Damaged(_) | Self::Unusable(_) | Self::ReportedLoss(_)
+        )
     }
 }
 

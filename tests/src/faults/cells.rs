@@ -188,15 +188,19 @@ fn write_and_await_apply(trial: &mut Trial, node: u16) {
     });
 }
 
-/// Waits until a peer knows that `node` has stored its applied entries. Only Raft acknowledges each of them at once.
+/// Waits until the leader, or each Byzantine replica, knows that `node` has stored its applied entries. Only Raft
+/// acknowledges each of them at once.
 fn await_progress_report(trial: &Trial, node: u16) {
     let applied = trial.sum_series(node, "consensus_applied_index", "");
     let acknowledged_to = |peer| {
         let status = trial.send_to_node(peer, "GET /raft/status", "")?.json();
         status["peers"].as_array()?.iter().find(|peer| peer["node"] == format!("n{node}"))?["acknowledged"].as_u64()
     };
-    eventually("a peer knows the node's progress", || {
-        trial.cluster.other_voters(node).into_iter().filter_map(acknowledged_to).find(|index| *index >= applied)
+    let peers = trial.cluster.other_voters(node);
+    let needed_count = if trial.is_byzantine() { peers.len() } else { 1 };
+    eventually("the peers know the node's progress", || {
+        let informed_count = peers.iter().filter(|peer| acknowledged_to(**peer) >= Some(applied)).count();
+        (informed_count >= needed_count).then_some(())
     });
 }
 
@@ -212,7 +216,17 @@ fn copy_data_dir(trial: &mut Trial, node: u16, copy: &Path) {
 
 /// A follower restarts from a slightly older copy of its directory, as after the rollback of a virtual machine.
 pub fn old_copy(kind: &'static str) -> CellResult {
-    let mut trial = Trial::start(kind, |_| {});
+    roll_back_follower(Trial::start(kind, |_| {}))
+}
+
+/// Like [`old_copy`], for a busy machine. A new leader would not know what the follower has acknowledged.
+pub fn old_copy_with_stable_leader(kind: &'static str) {
+    let plan = plan_for_kind(kind).with_override("CONSENSUS_ELECTION_TIMEOUT", "2s");
+    roll_back_follower(Trial::start_with_plan(kind, plan, |_| {}));
+}
+
+fn roll_back_follower(mut trial: Trial) -> CellResult {
+    let kind = trial.kind;
     trial.write_keys(1);
     let copy = trial.cluster.sandbox.dir.join("copy");
     // Paxos has no Pre-Vote, so the node can become the leader after a long pause.
@@ -234,12 +248,21 @@ pub fn old_copy(kind: &'static str) -> CellResult {
     fs::remove_dir_all(&data).and_then(|()| fs::rename(&copy, &data)).unwrap();
     trial.cluster.start(victim);
     let (peer, log_message) = trial.await_log_message(&others, "has lost entries");
-    let status = trial.await_unhealthy(&[peer], "replication");
-    eventually("`admin status` fails", || trial.cluster.try_run_cli("admin status").err());
+    trial.await_unhealthy(&[peer], "replication");
+    let outcome = if kind == "paxos" || trial.is_byzantine() {
+        let code = trial.cluster.await_exit(victim).code().unwrap();
+        assert!(trial.cluster.read_log(victim).lines().last().unwrap().contains("`config add-node`"));
+        assert!(trial.cluster.try_run_cli("admin status").is_err());
+        format!("exits with {code} and names its remedy")
+    } else {
+        let (_, log_message) = trial.await_log_message(&[victim], "repaired");
+        trial.cluster.retry_cli("admin status");
+        format!("logs \"{log_message}\" and becomes ready")
+    };
     trial.write_keys(5);
     CellResult {
         client: format!("writes go on, and all {} values are there", trial.verify_all_keys()),
-        operator: format!("a peer logs \"{log_message}\", its `replication` says {status}, and `admin status` fails"),
+        operator: format!("a peer logs \"{log_message}\", and its `replication` names the node, which {outcome}"),
     }
 }
 

@@ -46,7 +46,11 @@ pub(super) fn plan_for_kind(kind: &str) -> ClusterPlan {
 impl Trial {
     /// Starts a cluster with the default settings. `prepare` runs before the data directories are formatted.
     pub(super) fn start(kind: &'static str, prepare: impl FnOnce(&mut Cluster)) -> Self {
-        let mut cluster = Cluster::generate(plan_for_kind(kind), None);
+        Self::start_with_plan(kind, plan_for_kind(kind), prepare)
+    }
+
+    pub(super) fn start_with_plan(kind: &'static str, plan: ClusterPlan, prepare: impl FnOnce(&mut Cluster)) -> Self {
+        let mut cluster = Cluster::generate(plan, None);
         prepare(&mut cluster);
         for node in cluster.nodes() {
             cluster.format_data_dir(node, "--init");

@@ -28,7 +28,10 @@ export interface Cluster {
     liveness: "down" | "up" | "paused" | "crashed" | "halted";
     /** For example "leader" or "follower". A node that is not up keeps its last role. */
     role: string;
-    /** The term, view or ballot. A crashed node reports the one on its disk. */
+    /**
+     * The term, view or ballot that the picture shows. It restarts in each epoch, and in each phase of the hybrid.
+     * A crashed node reports the one on its disk.
+     */
     term: number;
     lastIndex: number;
     commitIndex: number;

@@ -208,6 +208,16 @@ fn records_resume_after_given_id() {
 }
 
 #[wasm_bindgen_test]
+fn expectations_after_until_are_undecided() {
+    let document = "protocol = 'raft'\\nnodes = 3\\nuntil = '3s'\\nexpect = [{ at = '2s', leaders = 2 }]";
+    let mut simulation = new_simulation(&format!(r#"{{"scenario": "{document}", "until": 1000}}"#));
+    while simulation.step() {}
+    let expectations = simulation.expectations();
+    assert!(!property(&expectations, "0.held").is_truthy());
+    assert!(text_property(&expectations, "0.detail").contains("`until` ends the run earlier"));
+}
+
+#[wasm_bindgen_test]
 fn expectations_report_failed_step() {
     let document =
         "protocol = \\\"raft\\\"\\nnodes = 3\\nuntil = \\\"3s\\\"\\n[[step]]\\nat = \\\"1s\\\"\\nrestart = \\\"n1\\\"";

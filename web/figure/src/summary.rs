@@ -14,7 +14,7 @@ pub fn cluster_json(view: &View) -> String {
             zone.map_or_else(|| "null".into(), json_string),
             <&str>::from(node.liveness),
             <&str>::from(node.last_role()),
-            node.current_term().unwrap_or_default().0,
+            node.current_term().unwrap_or_default().within_instance().0,
             node.last_index().0,
             node.known_commit().0,
         ));
@@ -67,5 +67,15 @@ mod tests {
         let leader = r#""name":"a\u0022\u005cb","zone":"Zürich","liveness":"crashed","role":"leader","term":1,"#;
         assert!(json.contains(leader) && json.contains(r#""name":"etcd-2","zone":null,"#), "{json}");
         assert_eq!(cluster_json(&View::of(run.simulation())), json);
+    }
+
+    #[test]
+    fn term_restarts_in_each_phase_of_hybrid() {
+        let text = "protocol = 'hybrid'\nnodes = 7\nsigner = 'cheap'\nuntil = '8s'
+            step = [{ at = '1s', crash = ['n1', 'n2'] }, { at = '1s', propose = { command = 'set x = 1' } }]";
+        let mut run = Run::new(&Scenario::from_toml(text).unwrap()).unwrap();
+        run.run_to_end();
+        let json = cluster_json(&View::of(run.simulation()));
+        assert!(json.contains(r#""liveness":"up","role":"leader","term":2,"#), "{json}");
     }
 }

@@ -208,7 +208,7 @@ fn leaving_lesson_keeps_cursor_and_drops_question() {
 
 #[test]
 fn unanswered_question_ends_at_last_deadline() {
-    let text = "name = 'Alone'\nprotocol = 'raft'\nnodes = 1\nstep = [{ at = '1ms', expect = { leaders = 0 } }]\n\
+    let text = "name = 'Alone'\nprotocol = 'raft'\nnodes = 1\nstep = [{ at = '1ms', heal = true }]\n\
                 [[page]]\nat = '0ms'\ntext = 'One node.'\nask = 'How many lead?'\nwhy = 'None.'\n\
                 choices = [{ say = 'Two', by = '9s', leaders = 2 }, { say = 'Three', at = '1s', leaders = 3 }]";
     let mut page = Page::with_first_scenario();

@@ -160,7 +160,7 @@ fn tiny_link() -> String {
 
 /// A lesson that is cheap to compute.
 fn tiny_lesson() -> Lesson {
-    let text = "name = 'Alone'\nprotocol = 'raft'\nnodes = 1\nstep = [{ at = '1ms', expect = { leaders = 0 } }]\n\
+    let text = "name = 'Alone'\nprotocol = 'raft'\nnodes = 1\nstep = [{ at = '1ms', heal = true }]\n\
                 [[page]]\nat = '0ms'\ntext = 'One node.'\nask = 'How many lead?'\nwhy = 'None.'\n\
                 choices = [{ say = 'None', at = '5ms', leaders = 0 }, { say = 'Two', at = '5ms', leaders = 2 }]";
     Lesson::read(text).expect("a valid lesson")

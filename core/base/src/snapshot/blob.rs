@@ -7,7 +7,7 @@
 
 use core::fmt;
 use core::hash::{Hash, Hasher};
-use std::sync::{Arc, MutexGuard, PoisonError};
+use std::sync::{Arc, MutexGuard, OnceLock, PoisonError};
 
 use bytes::Bytes;
 use serde::de::DeserializeOwned;
@@ -16,8 +16,12 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use super::{InvalidSnapshot, SnapshotReader};
 use crate::crypto::{Hash256, Hasher256};
 use crate::tree::StateTree;
+use crate::types::Digest;
 
 pub use crate::sink::Sink;
+
+/// The most data in memory that [`Blob::checksum`] hashes. More would delay a node's heartbeats.
+const MAX_HASHED_BYTES: usize = 16 << 20;
 
 /// A reader for snapshot data that is not in memory. A successful read returns at least one byte, starting at `offset`.
 pub trait Source: Send + Sync {
@@ -26,6 +30,11 @@ pub trait Source: Send + Sync {
 
     /// Reads a chunk without blocking. Returns `None` if the data is not available yet; a later call may succeed.
     fn try_read(self: Arc<Self>, offset: usize) -> Option<Bytes>;
+
+    /// A checksum of all data, if it is known without reading.
+    fn checksum(&self) -> Option<Digest> {
+        None
+    }
 }
 
 /// Immutable snapshot data, shared between clones.
@@ -36,6 +45,7 @@ pub struct Blob {
     length: usize,
     #[expect(clippy::disallowed_types, reason = "a store moves the bytes from another thread; they stay the same")]
     backing: Arc<std::sync::Mutex<Backing>>,
+    checksum: Arc<OnceLock<Digest>>,
 }
 
 #[derive(Clone)]
@@ -51,10 +61,14 @@ enum Backing {
 }
 
 impl Blob {
+    fn new(length: usize, backing: Backing) -> Self {
+        Self { length, backing: Arc::new(backing.into()), checksum: Arc::default() }
+    }
+
     /// Creates a blob of `length` bytes that is backed by `source`.
     #[must_use]
     pub fn from_source(length: usize, source: Arc<dyn Source>) -> Self {
-        Self { length, backing: Arc::new(Backing::Stored(source).into()) }
+        Self::new(length, Backing::Stored(source))
     }
 
     /// The number of bytes.
@@ -185,6 +199,25 @@ impl Blob {
         hasher.finish()
     }
 
+    /// Identifies the bytes, without blocking, so that another sender can continue their transfer. Two nodes may encode
+    /// one state differently, for example a hash map, so equal metadata does not imply equal bytes.
+    ///
+    /// Returns `None` if that would take long. Equal bytes in memory and in a file have different checksums.
+    #[must_use]
+    pub fn checksum(&self) -> Option<Digest> {
+        if let Some(checksum) = self.checksum.get() {
+            return Some(*checksum);
+        }
+        let checksum = match self.backing() {
+            Backing::Memory { .. } if self.length <= MAX_HASHED_BYTES => {
+                Digest(u64::from_le_bytes(*self.sha256().0.first_chunk()?))
+            }
+            Backing::Stored(source) => source.checksum()?,
+            Backing::Memory { .. } | Backing::Tree(_) => return None,
+        };
+        Some(*self.checksum.get_or_init(|| checksum))
+    }
+
     /// Registers a stored copy of the data. The memory is freed once the blob is also [released](Self::release).
     pub fn set_stored_copy(&self, stored_copy: Arc<dyn Source>) {
         self.update_memory(|source, _| *source = Some(stored_copy));
@@ -217,16 +250,13 @@ impl Blob {
 
 impl From<Bytes> for Blob {
     fn from(bytes: Bytes) -> Self {
-        Self {
-            length: bytes.len(),
-            backing: Arc::new(Backing::Memory { bytes, source: None, is_released: false }.into()),
-        }
+        Self::new(bytes.len(), Backing::Memory { bytes, source: None, is_released: false })
     }
 }
 
 impl From<StateTree> for Blob {
     fn from(tree: StateTree) -> Self {
-        Self { length: tree.encoded_len(), backing: Arc::new(Backing::Tree(tree).into()) }
+        Self::new(tree.encoded_len(), Backing::Tree(tree))
     }
 }
 

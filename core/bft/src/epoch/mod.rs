@@ -50,7 +50,7 @@ pub use proof::{EndVote, EpochProof, Root};
 use quorumscope_base::crypto::{SignatureCheck, Signer};
 use quorumscope_base::internal::require;
 use quorumscope_base::membership::Membership;
-use quorumscope_base::protocol::{Effect, EffectsOf, Input, Protocol, Status, TableExtent};
+use quorumscope_base::protocol::{Effect, EffectsOf, Input, Priority, Protocol, Status, TableExtent};
 use quorumscope_base::quorum::ByzantineQuorum;
 use quorumscope_base::rules::Rule;
 use quorumscope_base::storage::{DiskImage, StoreIdentity};
@@ -179,6 +179,10 @@ impl<P: Instance> Protocol for Epochs<P> {
 
     fn payload_bytes(message: &P::Message) -> u64 {
         P::payload_bytes(message)
+    }
+
+    fn priority(message: &P::Message) -> Priority<P::Message> {
+        P::priority(message)
     }
 
     fn next_deadline(&self) -> Option<MonoTime> {

@@ -35,7 +35,7 @@ use quorumscope_base::storage::DiskImage;
 use quorumscope_base::types::{LogIndex, NodeId, Sequence, Term, TimeDelta, WallTime, WriteId};
 pub use retransmit::{Retransmission, Retransmitter};
 pub use snapshots::{CheckpointSettings, CheckpointState, Snapshots};
-pub use timeout::AdaptiveTimeout;
+pub use timeout::{AdaptiveTimeout, batch_limit_bytes};
 pub use timers::{PendingWork, RateLimiter, Timers};
 pub use watermarks::Watermarks;
 

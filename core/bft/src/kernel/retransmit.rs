@@ -19,7 +19,8 @@ use crate::probe::{Marker, Stream};
 const SPECULATIVE_BYTES: u64 = 4 << 10;
 
 /// After this many markers without an echo, one retransmission goes ahead. The link may work in one direction only.
-const MAX_UNANSWERED_MARKERS: u32 = 32;
+/// Each `SPECULATIVE_BYTES` that may still be queued allow for one more marker, because a slow link takes that long.
+const MAX_UNANSWERED_MARKERS: u64 = 32;
 
 /// Messages of one stream that a peer lacks.
 pub struct Retransmission<M> {
@@ -63,7 +64,7 @@ struct Flow {
     echoed_bytes: u64,
     echoed_position: u64,
     /// The number of markers sent since the last echo.
-    unanswered_markers: u32,
+    unanswered_markers: u64,
 }
 
 impl Flow {
@@ -107,7 +108,8 @@ impl Retransmitter {
             self.peers.push(PeerFlows { node: to, flows: Default::default() });
         }
         let Some(flow) = self.flow_mut(to, stream) else { return false };
-        if flow.unanswered_markers >= MAX_UNANSWERED_MARKERS {
+        let queued_bytes = flow.bytes_in_flight().max(messages.iter().map(|missing| missing.bytes).sum());
+        if flow.unanswered_markers >= MAX_UNANSWERED_MARKERS + queued_bytes / SPECULATIVE_BYTES {
             *flow = Flow {
                 echoed_bytes: flow.sent_bytes,
                 echoed_position: latest_position,
@@ -224,12 +226,20 @@ mod tests {
     fn one_way_link_still_gets_retransmissions() {
         let mut sender = Retransmitter::default();
         let mut sent_count = 0;
-        for _ in 0..=3 * MAX_UNANSWERED_MARKERS {
+        for _ in 0..=3 * (MAX_UNANSWERED_MARKERS + 1) {
             if offer_large(&mut sender, Stream::ViewChanges, 1) {
                 sent_count += 1;
             }
         }
         assert_eq!(sent_count, 3);
+    }
+
+    #[test]
+    fn missing_echo_is_awaited_longer_behind_more_bytes() {
+        let mut sender = Retransmitter::default();
+        let mut attempts = 1..;
+        let first_sent = attempts.find(|_| offer(&mut sender, Stream::Commits, 1, 100 * SPECULATIVE_BYTES).0);
+        assert_eq!(first_sent, Some(MAX_UNANSWERED_MARKERS + 101));
     }
 
     #[test]

@@ -6,8 +6,19 @@
 //!
 //! Only a failed view raises the timeout. If a slow success did, a Byzantine leader could stretch it up to the cap and
 //! stay in office. A quick success keeps no doubling, so crashes of leaders do not delay later failovers.
+//!
+//! On a slow link, a large batch can outlast the cap, and each view would send it again in vain. So batches shrink while
+//! views fail, down to one bundle, and a large bundle raises the cap.
 
 use quorumscope_base::types::TimeDelta;
+
+use crate::Pool;
+
+/// A batch or a bundle of this size is assumed to fit into the longest timeout.
+const SMALL_BYTES: u32 = 32 << 10;
+
+/// The time for which each byte of a large bundle raises the cap: that of eight copies on a link of 1 Mbit/s.
+const CAP_US_PER_BYTE: u64 = 64;
 
 /// A success is quick if the timeout is more than this many times as long. Halving then leaves a margin of two.
 const QUICK_FACTOR: u64 = 4;
@@ -24,16 +35,30 @@ pub struct AdaptiveTimeout {
     /// The initial timeout, which is also the minimum.
     base: TimeDelta,
     cap: TimeDelta,
+    /// The cap that the oldest pending bundle needs.
+    bundle_cap: TimeDelta,
     /// The number of doublings that are kept.
     kept_doublings: u32,
     /// Consecutive quick successes since `kept_doublings` last changed.
     quick_successes: u32,
 }
 
+/// The bytes that a leader puts into a batch after `failed_views` consecutive failed views. Each halves `max_bytes`.
+#[must_use]
+pub fn batch_limit_bytes(max_bytes: u32, failed_views: u32) -> u32 {
+    max_bytes.checked_shr(failed_views).unwrap_or(0).max(max_bytes.min(SMALL_BYTES))
+}
+
 impl AdaptiveTimeout {
-    /// Creates a timeout that starts at `base` and never exceeds `cap`.
+    /// Creates a timeout that starts at `base`, and exceeds `cap` only [for a large bundle](Self::allow_for).
     pub fn new((base, cap): (TimeDelta, TimeDelta)) -> Self {
-        Self { base, cap, kept_doublings: 0, quick_successes: 0 }
+        Self { base, cap, ..Self::default() }
+    }
+
+    /// Lets failed views double the timeout until it covers the oldest bundle in `pool` on a slow link.
+    pub fn allow_for(&mut self, pool: &Pool) {
+        let bytes = pool.pending_bundles().next().map_or(0, |bundle| bundle.bytes());
+        self.bundle_cap = TimeDelta(if bytes > SMALL_BYTES.into() { bytes * CAP_US_PER_BYTE } else { 0 });
     }
 
     /// The timeout without any doubling.
@@ -49,7 +74,7 @@ impl AdaptiveTimeout {
     /// The timeout after `doublings` further doublings, up to the cap.
     pub fn after_doublings(&self, doublings: u32) -> TimeDelta {
         let doublings = self.kept_doublings.saturating_add(doublings).min(MAX_DOUBLINGS);
-        TimeDelta(self.base.0.saturating_mul(1 << doublings).min(self.cap.0))
+        TimeDelta(self.base.0.saturating_mul(1 << doublings)).min(self.cap.max(self.bundle_cap))
     }
 
     /// Records a success that took `duration`, after `failures` failed views.
@@ -94,6 +119,12 @@ mod tests {
         assert_eq!(timeout_after(&[(5, 60)]), 400);
         assert_eq!(timeout_after(&[(1, 60)]), 200, "one doubling for each failure");
         assert_eq!(timeout_after(&[(u32::MAX, u64::MAX)]), 1_000);
+    }
+
+    #[test]
+    fn failed_views_halve_only_large_batches() {
+        assert_eq!([0, 1, 5, 6, 99].map(|views| batch_limit_bytes(1 << 20, views) >> 10), [1_024, 512, 32, 32, 32]);
+        assert_eq!(batch_limit_bytes(100, 99), 100);
     }
 
     #[test]

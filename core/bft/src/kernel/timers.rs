@@ -104,6 +104,7 @@ impl Timers {
     /// A measurement continues during a view change. Work that then completes in the old view shows that the timeout
     /// was too short.
     pub fn adapt(&mut self, now: Now, pool: &Pool, executed: Sequence, accepted: Sequence) {
+        self.timeout.allow_for(pool);
         let duration = match self.measurement {
             Some(Measurement::Request { hash, .. }) if pool.get(&hash).is_some() => return,
             Some(Measurement::Request { since, .. }) => Some(now.mono - since),

@@ -159,6 +159,24 @@ fn greedy_clients_leave_capacity_for_others() {
 }
 
 #[test]
+fn rejected_bundle_has_its_turn_in_busy_pool() {
+    let mut pool = pool_with_limits(1_000, 100);
+    for number in 1..=30 {
+        for greedy_client in 1..=3 {
+            pool.admit(MonoTime(0), bundle(greedy_client, &[number], 1));
+        }
+    }
+    let [first, second] = [4, 5].map(|client| bundle(client, &[1], 40));
+    let retry = |pool: &mut Pool, now| [&first, &second].map(|large| pool.admit(MonoTime(now), Arc::clone(large)));
+    assert_eq!(retry(&mut pool, 1), [Admission::Overloaded, Admission::Overloaded]);
+    assert_eq!(retry(&mut pool, 2), [Admission::Pooled, Admission::Overloaded]);
+    assert_eq!(pool.admit(MonoTime(2), bundle(6, &[1], 5)), Admission::Pooled, "space remains for a new client");
+
+    pool.remove_executed(&first.hash());
+    assert_eq!(pool.admit(MonoTime(3), second), Admission::Pooled);
+}
+
+#[test]
 fn admit_enforces_total_and_per_request_byte_limits() {
     let mut pool =
         Pool::new(Limits { requests: 100, bytes: 100, request_bytes: 40, replies: 1, clients: 1, ..Limits::default() });
@@ -311,7 +329,8 @@ proptest! {
             match operation {
                 PoolOp::Admit { client, first_number, count, bytes } => {
                     let numbers: Vec<u64> = (first_number..first_number + u64::from(count)).collect();
-                    let now = MonoTime(step as u64);
+                    // The model has no waitlist, and the pool's forgets a bundle within a minute.
+                    let now = MonoTime(step as u64 * 60_000_000);
                     let bundle = bundle(client, &numbers, bytes);
                     prop_assert_eq!(pool.admit(now, Arc::clone(&bundle)), model.admit(limits, now, &bundle));
                 }

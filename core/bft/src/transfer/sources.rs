@@ -86,14 +86,18 @@ impl Sources {
     /// The timeout for a response of `bytes`. The usual latency is that of the (f+1)-th fastest peer, so f Byzantine
     /// peers can neither shorten the timeout nor stretch it. If at most 2f peers have responded, the f slowest are
     /// still left out: a timeout that is too short only repeats requests, because late responses are used.
-    pub(super) fn timeout(&self, bytes: u64) -> TimeDelta {
+    ///
+    /// A peer that has never responded gets the shortest timeout. It may be down, and the others' latency includes the
+    /// time that their responses were queued.
+    pub(super) fn timeout(&self, node: NodeId, bytes: u64) -> TimeDelta {
         let mut latencies_us: Vec<u64> =
             self.peers.iter().filter_map(|source| source.latency).map(|latency| latency.0).collect();
         small_sort::sort(&mut latencies_us, |a, b| a < b);
 
         let max_faulty = self.max_faulty_peers();
         let position = max_faulty.min(latencies_us.len().saturating_sub(max_faulty + 1));
-        let usual_latency = latencies_us.get(position).copied().unwrap_or(0);
+        let has_responded = self.peers.iter().any(|source| source.node == node && source.latency.is_some());
+        let usual_latency = if has_responded { latencies_us.get(position).copied().unwrap_or(0) } else { 0 };
         let latency_allowance = usual_latency.saturating_mul(TIMEOUT_FACTOR).max(self.min_retry_delay.0);
         TimeDelta(latency_allowance.saturating_add(bytes / SLOW_BYTES_PER_US))
     }

@@ -197,7 +197,17 @@ fn slow_peer_cannot_stretch_timeout_if_another_is_silent() {
     sources.reset(&[1, 2, 3].map(NodeId));
     sources.on_response(NodeId(1), TimeDelta::from_millis(HONEST_RTT_MS));
     sources.on_response(NodeId(2), TimeDelta::from_secs(60));
-    assert_eq!(sources.timeout(0), SETTINGS.retry);
+    assert_eq!(sources.timeout(NodeId(1), 0), SETTINGS.retry);
+}
+
+#[test]
+fn silent_peer_gets_shortest_timeout_on_slow_links() {
+    let mut sources = Sources::new(SETTINGS.retry);
+    sources.reset(&[1, 2, 3].map(NodeId));
+    sources.on_response(NodeId(1), TimeDelta::from_secs(10));
+    sources.on_response(NodeId(2), TimeDelta::from_secs(10));
+    assert_eq!(sources.timeout(NodeId(1), 0), TimeDelta::from_secs(40));
+    assert_eq!(sources.timeout(NodeId(3), 0), SETTINGS.retry);
 }
 
 /// A replica with 10 MB of state has missed 400 writes of 1 kB.

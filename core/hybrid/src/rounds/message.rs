@@ -323,6 +323,23 @@ impl From<Probe> for Message {
 }
 
 impl Message {
+    /// Whether the message bypasses the queue of a link with a backlog. Votes and requests for data do.
+    pub(crate) fn is_urgent(&self) -> bool {
+        match self {
+            Self::Requests(..) | Self::Append(_) | Self::Decided(_) | Self::Links(_) | Self::Chunk(_) => false,
+            Self::Probe(probe) => probe.is_urgent(),
+            Self::Ack(_)
+            | Self::Wishes(_)
+            | Self::Vote(_)
+            | Self::Lead(_)
+            | Self::Checkpoint(_)
+            | Self::StatusReport(_)
+            | Self::Stable(_)
+            | Self::FetchLinks { .. }
+            | Self::FetchChunk(_) => true,
+        }
+    }
+
     /// See [`Protocol::payload_bytes`](quorumscope_base::protocol::Protocol::payload_bytes).
     pub(crate) fn payload_bytes(&self) -> u64 {
         let link_bytes = |links: &[Arc<ChainLink>]| links.iter().map(|link| link.batch().bytes()).sum();

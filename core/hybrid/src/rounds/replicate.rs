@@ -17,7 +17,7 @@ use std::sync::Arc;
 
 use quorumscope_base::rules::{Rule, Rules};
 use quorumscope_base::types::{NodeId, Now, Sequence, WallTime};
-use quorumscope_bft::internal::Retransmission;
+use quorumscope_bft::internal::{Retransmission, batch_limit_bytes};
 use quorumscope_bft::probe::Stream;
 use quorumscope_bft::{Batch, Bundle};
 
@@ -96,7 +96,8 @@ impl<R: Rules> Rounds<R> {
         }
         while self.may_propose() && self.kernel.pool.has_unproposed() {
             let settings = &self.config.settings;
-            let bundles = self.kernel.pool.take_unproposed(settings.max_batch_requests, settings.max_batch_bytes);
+            let max_bytes = batch_limit_bytes(settings.max_batch_bytes, self.timers.failed_views);
+            let bundles = self.kernel.pool.take_unproposed(settings.max_batch_requests, max_bytes);
             self.propose(now, bundles, out);
         }
         self.tick_if_due(now, out);

@@ -71,7 +71,8 @@ impl<R: Rules> Rounds<R> {
 
     /// Updates the timers at the end of a step.
     pub(super) fn update_timers(&mut self, now: Now) {
-        if self.on(Rule::HybridKeepTimeout) {
+        // A request that the switch completes has waited for that switch, so PBFT must not inherit its duration.
+        if self.on(Rule::HybridKeepTimeout) && !self.has_stopped_participating() {
             self.timers.adapt(now, &self.kernel.pool, self.committed, self.chain.last_sequence());
         }
         self.update_request_timer(now);

@@ -26,6 +26,8 @@ pub enum StopReason {
     WriterExited,
     /// The cluster refused to admit the node, for this reason.
     JoinRejected(String),
+    /// Peers know that the node has lost data. The message includes the remedy.
+    DataLoss(String),
 }
 
 impl StopReason {
@@ -34,7 +36,7 @@ impl StopReason {
     pub fn fault(&self) -> String {
         match self {
             Self::Invariant(invariant) => format!("the invariant \"{invariant}\" was violated"),
-            Self::StateMachine(message) | Self::JoinRejected(message) => message.clone(),
+            Self::StateMachine(message) | Self::JoinRejected(message) | Self::DataLoss(message) => message.clone(),
             Self::InvalidSnapshot => "the snapshot cannot be decoded or does not match its digest".into(),
             Self::Diverged { index } => {
                 format!("this node has diverged: its state differs from a quorum's at index {}", index.0)
@@ -48,7 +50,7 @@ impl StopReason {
 impl fmt::Display for StopReason {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         let remedy = match self {
-            Self::StateMachine(_) | Self::Storage(_) => return formatter.write_str(&self.fault()),
+            Self::StateMachine(_) | Self::Storage(_) | Self::DataLoss(_) => return formatter.write_str(&self.fault()),
             Self::Invariant(_) => "keep the data directory and the node's log, and report a bug",
             Self::InvalidSnapshot => "run the state machine that wrote it, or replace the node",
             Self::Diverged { .. } => {

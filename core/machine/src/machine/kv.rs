@@ -385,7 +385,7 @@ impl RawStateMachine for KeyValue {
     }
 
     fn freeze(&self) -> Option<Self> {
-        let history = self.history.as_ref().map(|history| history.save(SAVED_HISTORY_BYTES).into());
+        let history = self.history.as_ref().map(|history| history.copy_newest(SAVED_HISTORY_BYTES));
         Some(Self { entries: self.entries.clone(), expiry: ExpiryQueue::default(), history, tree: None, ..*self })
     }
 
@@ -404,14 +404,12 @@ impl RawStateMachine for KeyValue {
     }
 
     fn restore(&mut self, bytes: &[u8]) -> Result<(), InvalidSnapshot> {
-        let (entries, origin, history): (_, _, Option<SavedHistory>) = decode_state(bytes)?;
-        *self = Self { origin, history: history.map(History::from), ..Self::from_entries(entries) };
+        *self = Self::from_saved(decode_state(bytes)?)?;
         Ok(())
     }
 
     fn restore_from(&mut self, reader: &mut SnapshotReader) -> Result<(), InvalidSnapshot> {
-        let (entries, origin, history): (_, _, Option<SavedHistory>) = reader.take_prefixed()?;
-        *self = Self { origin, history: history.map(History::from), ..Self::from_entries(entries) };
+        *self = Self::from_saved(reader.take_prefixed()?)?;
         Ok(())
     }
 
@@ -491,6 +489,9 @@ impl RawStateMachine for KeyValue {
 
 #[cfg(test)]
 mod revision_tests;
+
+#[cfg(test)]
+mod snapshot_tests;
 
 #[cfg(test)]
 mod tests;

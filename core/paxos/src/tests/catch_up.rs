@@ -220,7 +220,7 @@ fn other_peer_does_not_replace_progressing_transfer() {
     let mut meta = fixture.cluster.nodes[1].snapshot().unwrap().meta.clone();
     let node_before_chunk = fixture.cluster.node(3).clone();
     meta.index = meta.index.next();
-    let body = Body::Chunk { meta: Box::new(meta), total: 10, offset: 0, data: "x".into() };
+    let body = Body::Chunk { meta: Box::new(meta), total: 10, checksum: None, offset: 0, data: "x".into() };
     let message = Message { ballot: node_before_chunk.promised(), chosen: LogIndex(MISSED_COMMANDS.into()), body };
     fixture.cluster.step(3, Input::Receive { from: NodeId(2), message });
     assert_eq!(fixture.cluster.node(3).catch_up_progress(), node_before_chunk.catch_up_progress());
@@ -250,16 +250,17 @@ fn chunks_of_two_peers_are_not_spliced() {
     let offset = node_before_chunk.catch_up_progress().transfer.offset;
     assert!(offset > 0);
 
-    // n2 sends the chunk that n3 expects from n1.
+    // n2 sends the chunk that n3 expects from n1, but of a snapshot with other bytes.
+    let checksum = Some(quorumscope_base::types::Digest(1));
     let meta = Box::new(fixture.cluster.nodes[0].snapshot().unwrap().meta.clone());
-    let body = Body::Chunk { meta, total: CHUNKS_PER_SNAPSHOT as u64, offset, data: "x".into() };
+    let body = Body::Chunk { meta, total: CHUNKS_PER_SNAPSHOT as u64, checksum, offset, data: "x".into() };
     let message = Message { ballot: node_before_chunk.promised(), chosen: LogIndex(MISSED_COMMANDS.into()), body };
     fixture.cluster.step(3, Input::Receive { from: NodeId(2), message });
     assert_eq!(fixture.cluster.node(3).catch_up_progress(), node_before_chunk.catch_up_progress());
 }
 
 #[test]
-fn transfer_restarts_from_new_peer() {
+fn transfer_resumes_from_new_peer_with_same_snapshot() {
     let mut fixture = SlowLinkCluster::with_defaults();
     fixture.run_idle(4);
 
@@ -270,7 +271,7 @@ fn transfer_restarts_from_new_peer() {
 
     let mut bodies = fixture.cluster.nodes[1].hook.sent.iter().map(|(message, _)| &message.body);
     let first_chunk = bodies.find(|body| matches!(body, Body::Chunk { .. }));
-    assert!(matches!(first_chunk, Some(Body::Chunk { offset: 0, .. })));
+    assert!(matches!(first_chunk, Some(Body::Chunk { offset: 1.., .. })));
     assert_eq!(fixture.restored_snapshots().len(), 1);
 }
 
@@ -307,7 +308,8 @@ fn second_export_at_same_index_replaces_first() {
     for data in ["a", "b"] {
         // Each export has the same index, but a digest that differs from the previous one.
         meta.digest.0 ^= 1;
-        let body = Body::Chunk { meta: Box::new(meta.clone()), total: 1 << 40, offset: 0, data: data.into() };
+        let body =
+            Body::Chunk { meta: Box::new(meta.clone()), total: 1 << 40, checksum: None, offset: 0, data: data.into() };
         let message =
             Message { ballot: fixture.cluster.node(1).promised(), chosen: LogIndex(MISSED_COMMANDS.into()), body };
         fixture.cluster.step(3, Input::Receive { from: NodeId(1), message });
@@ -338,7 +340,7 @@ fn retains_log_after_fetch(id: u32, spool: &OnDiskSpool) -> bool {
         Arc::make_mut(snapshot).data = Vec::new().into();
     });
 
-    let body = Body::Fetch { snapshot: LogIndex::ZERO, offset: 0 };
+    let body = Body::Fetch { snapshot: LogIndex::ZERO, offset: 0, checksum: None, stamp: 0 };
     let message = Message { ballot: cluster.node(1).promised(), chosen: LogIndex::ZERO, body };
     cluster.step(id, Input::Receive { from: NodeId(3), message });
     !cluster.node(id).catch_up_positions().is_empty()

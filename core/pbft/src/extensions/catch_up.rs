@@ -13,6 +13,7 @@ use std::sync::Arc;
 
 use quorumscope_base::crypto::Hash256;
 use quorumscope_base::explain;
+use quorumscope_base::protocol::BACKLOG_BYTES;
 use quorumscope_base::rules::Rules;
 use quorumscope_base::types::{NodeId, Now, Sequence, Term, TimeDelta};
 use quorumscope_bft::Bundle;
@@ -212,7 +213,7 @@ impl<R: Rules> Pbft<R> {
             out.send(from, Message::Stable(Box::new(Stable { proof, gone })), None);
         }
         if gone {
-            return self.send_batches_once(from, stable, out);
+            return self.send_batches_once(from, report, out);
         }
         let active = view == self.view && !changing && !self.changing;
         self.send_missing(from, report, active, out);
@@ -222,12 +223,17 @@ impl<R: Rules> Pbft<R> {
     ///
     /// Its reports cannot acknowledge batches this far ahead. Repeating them would take the link from the transfer, so
     /// a batch is sent again only if it was beyond the window that starts at the peer's `stable` checkpoint.
-    fn send_batches_once(&mut self, to: NodeId, stable: Sequence, out: &mut Effects) {
+    fn send_batches_once(&mut self, to: NodeId, report: &StatusReport, out: &mut Effects) {
         let window = self.window();
-        let high = Sequence(stable.0.saturating_add(window));
+        let high = Sequence(report.stable.0.saturating_add(window));
+        // The state that the peer fetches covers the batches up to its checkpoint, even if they are still in the log.
+        let fetched = if report.stable > report.executed { report.stable } else { self.low_watermark() };
+        let fetched = fetched.min(self.executed);
         let sent = self.sent_ahead.entry(to).or_insert(Sequence(0));
         let mut bytes = 0;
-        for (sequence, slot) in self.slots.following(*sent).take(MAX_SLOTS_PER_RESPONSE.max(window as usize)) {
+        for (sequence, slot) in
+            self.slots.following(fetched.max(*sent)).take(MAX_SLOTS_PER_RESPONSE.max(window as usize))
+        {
             let Some(value) = slot.committed() else { return };
             let Some(proof) = &slot.hard.committed else { return };
             let committed = Committed { value: Arc::clone(value), proof: Arc::clone(proof) };
@@ -352,11 +358,25 @@ impl<R: Rules> Pbft<R> {
             return self.drop_unneeded(from, out);
         }
         let mut bodies = Retransmission::new(Stream::Bodies, 0);
+        let mut commits = Retransmission::new(Stream::Commits, self.executed.0);
+        let mut total_bytes = 0;
         for (sequence, hash) in wanted.iter().take(MAX_SLOTS_PER_RESPONSE) {
-            if let Some(value) = self.slots.get(*sequence).and_then(|slot| slot.hard.value(*hash)) {
-                bodies.push(0, value.batch().wire_bytes(), Message::Body(*sequence, Arc::clone(value)));
+            let Some(slot) = self.slots.get(*sequence) else { continue };
+            let Some(value) = slot.hard.value(*hash).cloned() else { continue };
+            let bytes = value.batch().wire_bytes();
+            match slot.hard.committed.clone() {
+                // The peer's status reports ask for this batch too. One stream keeps it from being sent twice.
+                Some(proof) if proof.subject.hash == *hash && bytes > BACKLOG_BYTES => {
+                    commits.push(0, bytes, Message::Committed(Box::new(Committed { value, proof })));
+                }
+                Some(_) | None => bodies.push(0, bytes, Message::Body(*sequence, value)),
+            }
+            total_bytes += bytes;
+            if total_bytes > u64::from(self.config.settings.max_batch_bytes) {
+                break;
             }
         }
+        self.kernel.respond(from, commits, None, out);
         self.kernel.respond(from, bodies, None, out);
     }
 

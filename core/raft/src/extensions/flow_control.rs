@@ -4,6 +4,9 @@
 //! time. Once the logs match, it *replicates*: it pipelines requests up to a window of entries and bytes. A follower
 //! that needs compacted entries receives a *snapshot*, in pipelined chunks.
 //!
+//! The window of bytes follows the rate at which the follower acknowledges them. A longer queue on a slow link would
+//! gain nothing, and after a loss or an election the follower would reject all of it.
+//!
 //! Without `Config::pipelining`, sending leaves `next_index` where it is, as in Figure 2. A new command then travels
 //! together with the unacknowledged entries before it, and a heartbeat repeats them all.
 
@@ -23,6 +26,9 @@ use super::pending_bytes::PendingBytes;
 use crate::state::{Progress, Role};
 use crate::{Effects, Event, Limit, Raft};
 
+/// The window of a follower that has acknowledged nothing lately. It takes a second at 1 Mbit/s.
+const MIN_WINDOW_BYTES: u32 = 128 << 10;
+
 /// The manner in which the leader sends entries to one follower.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Flow {
@@ -37,6 +43,8 @@ pub(crate) struct Flow {
     pub(crate) retention: Option<Retention>,
     /// Unacknowledged bytes in flight. Only valid in `Mode::Replicate`.
     in_flight: PendingBytes,
+    /// The bytes acknowledged in about the last maximum election timeout, as a moving sum.
+    recent_bytes: u64,
     /// Without pipelining, the last index of the latest request, so that only a heartbeat repeats that request. Zero
     /// otherwise. Only valid in `Mode::Replicate`.
     sent_through: LogIndex,
@@ -117,11 +125,14 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         let progress = leader.progress.get_mut(position)?;
         let config = &*self.config;
         let lacks = progress.next_index <= self.log.last_index();
-        let (first_bytes, max_bytes) =
-            progress.available_bytes(config.max_bytes_in_flight, config.max_bytes_per_append);
+        let rate_limit = if config.pipelining { progress.flow.rate_limit_bytes() } else { u32::MAX };
+        let window = config.max_bytes_in_flight.min(rate_limit);
+        // With two requests in a window, the link stays busy while the first is acknowledged.
+        let append = config.max_bytes_per_append.min(rate_limit / 2);
+        let (first_bytes, max_bytes) = progress.available_bytes(window, append);
         let (entries, bytes) = self.log.slice(progress.next_index, max_entries, first_bytes, max_bytes);
         if entries.is_empty() && lacks {
-            note_full(progress, lacks, Limit::Bytes(config.max_bytes_in_flight), out);
+            note_full(progress, lacks, Limit::Bytes(window), out);
             return None;
         }
         if config.pipelining || progress.flow.feed != Feed::Log {
@@ -131,6 +142,16 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
             return None;
         }
         Some(entries)
+    }
+
+    /// Lets one heartbeat interval pass in the moving sums of acknowledged bytes.
+    pub(crate) fn age_windows(&mut self) {
+        let Role::Leader(leader) = &mut self.role else { return };
+        let (_, max_timeout) = self.config.election_timeout;
+        let heartbeats_per_timeout = (max_timeout.0 / self.config.heartbeat.0.max(1)).max(2);
+        for progress in &mut leader.progress {
+            progress.flow.recent_bytes -= progress.flow.recent_bytes / heartbeats_per_timeout;
+        }
     }
 }
 
@@ -162,9 +183,16 @@ impl Flow {
             feeder: None,
             retention: None,
             in_flight: PendingBytes::default(),
+            recent_bytes: 0,
             sent_through: LogIndex::ZERO,
             full_reported: false,
         }
+    }
+
+    /// The bytes that the follower's recent rate allows in flight. The factor lets a full window grow with each round
+    /// trip, as in TCP's slow start.
+    fn rate_limit_bytes(&self) -> u32 {
+        u32::try_from(self.recent_bytes.saturating_mul(2)).unwrap_or(u32::MAX).max(MIN_WINDOW_BYTES)
     }
 }
 
@@ -284,7 +312,11 @@ impl Progress {
     #[inline]
     pub(crate) fn open_window(&mut self, index: LogIndex, base: LogIndex) {
         match &self.flow.mode {
-            Mode::Replicate => self.flow.in_flight.release(index),
+            Mode::Replicate => {
+                let bytes_before = self.flow.in_flight.bytes();
+                self.flow.in_flight.release(index);
+                self.flow.recent_bytes += bytes_before - self.flow.in_flight.bytes();
+            }
             Mode::Snapshot(_) if self.next_index <= base => {}
             // A delayed reply may match below the probed index. Later entries are unacknowledged, so resend them.
             Mode::Probe { .. } | Mode::Snapshot(_) => {

@@ -170,15 +170,21 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         self.heartbeat_observers(out);
         self.choose_feeders(now, out);
         self.update_retention(now, out);
+        self.age_windows();
     }
 
     /// May reject and remove only some of the `proposals`.
     #[inline]
-    pub(crate) fn extensions_admit_proposals(&self, proposals: &mut Vec<Proposal>, out: &mut Effects) -> bool {
+    pub(crate) fn extensions_admit_proposals(
+        &mut self,
+        now: Now,
+        proposals: &mut Vec<Proposal>,
+        out: &mut Effects,
+    ) -> bool {
         if !self.admit_during_transfer(proposals, out) {
             return false;
         }
-        self.enforce_limits(proposals, out);
+        self.enforce_limits(now, proposals, out);
         !proposals.is_empty()
     }
 

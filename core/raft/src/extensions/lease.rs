@@ -28,8 +28,10 @@ use quorumscope_base::storage::DiskImage;
 use quorumscope_base::types::{Incarnation, LogIndex, MonoTime, NodeId, Now, Term, TimeDelta};
 use smallvec::SmallVec;
 
+use crate::message::{AppendOutcome, KeepAlive};
+use crate::report::ignore;
 use crate::state::Role;
-use crate::{Config, Effects, Event, FollowerReason, HardState, Raft, VoteRejection};
+use crate::{Config, Effects, Event, FollowerReason, HardState, IgnoreReason, Raft, VoteRejection};
 
 /// Maximum number of send times to keep. A reply to an older round does not renew the lease.
 const MAX_SEND_TIMES: usize = 64;
@@ -184,6 +186,19 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
     pub(crate) fn start_vote_lease(&mut self, now: Now, leader: NodeId) {
         self.extensions.vote_lease.until = now.mono + self.config.election_timeout.0;
         self.extensions.vote_lease.leader = Some(leader);
+    }
+
+    /// Handles a keep-alive like a heartbeat, but without the consistency check: the entries that it has overtaken would
+    /// look lost. The leader of an earlier term gets its rejection from the heartbeat itself.
+    pub(crate) fn on_keep_alive(&mut self, now: Now, leader: NodeId, keep_alive: &KeepAlive, out: &mut Effects) {
+        if keep_alive.term < self.hard.current_term {
+            return ignore(leader, IgnoreReason::StaleTerm, out);
+        }
+        if self.follow(now, leader, out) {
+            // As with a heartbeat, a follower whose disk hangs must not count towards the leader's quorum.
+            let write = self.persist.barrier(self.log.last_index());
+            self.reply_to_leader(leader, AppendOutcome::Alive, keep_alive.round, write, out);
+        }
     }
 
     /// Updates the promise in the hard state, for which replies wait. A longer promise from before a restart stays

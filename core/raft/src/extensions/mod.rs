@@ -33,6 +33,7 @@ mod validation;
 
 use std::collections::VecDeque;
 
+use quorumscope_base::internal::Waitlist;
 use quorumscope_base::quorum::QuorumSystem;
 use quorumscope_base::rules::{Rule, Rules};
 use quorumscope_base::storage::DiskImage;
@@ -74,6 +75,8 @@ pub(crate) struct LeaderExtensions {
     early: VecDeque<PendingProposal>,
     /// Payload bytes of uncommitted entries.
     uncommitted: PendingBytes,
+    /// The commands that were rejected as overloaded.
+    waitlist: Waitlist,
     /// Heartbeat rounds, the last contact with each peer, and the lease.
     rounds: HeartbeatRounds,
     /// Reads waiting for leadership confirmation.
@@ -119,6 +122,7 @@ impl LeaderExtensions {
             observers: Observers::among(progress),
             early: VecDeque::new(),
             uncommitted,
+            waitlist: Waitlist::default(),
             rounds: HeartbeatRounds::new(now.mono),
             reads: LeaderReads::default(),
             disk: DiskWatch::new(now.mono),

@@ -64,6 +64,7 @@ fn random_install_snapshot(rng: &mut Rng, term: Term, index: LogIndex, last_term
     let total = random_number(rng);
     let offset = if rng.below(2) == 0 { 0 } else { random_number(rng) };
     InstallSnapshot {
+        checksum: None,
         term,
         meta,
         total,
@@ -137,6 +138,7 @@ fn random_message(rng: &mut Rng) -> Message {
         2 => Message::RequestVote(RequestVote { term, last_log_index: index, last_log_term: log_term, transfer }),
         3 => Message::RequestVoteReply(RequestVoteReply { term, vote_granted }),
         4 => Message::AppendEntries(random_append(rng, term, index, log_term)),
+        5 if vote_granted => Message::KeepAlive(crate::KeepAlive { term, round: random_number(rng) }),
         5 => Message::TimeoutNow(TimeoutNow { term }),
         6 => Message::ReadIndex(ReadIndex { term, token: random_read_token(rng) }),
         7 => {
@@ -148,6 +150,7 @@ fn random_message(rng: &mut Rng) -> Message {
             let outcome = match rng.below(4) {
                 3 => AppendOutcome::OtherSubscription,
                 0 => AppendOutcome::Matched(index),
+                1 if vote_granted => AppendOutcome::Alive,
                 1 => AppendOutcome::StaleTerm,
                 _ => {
                     let term = (rng.below(2) == 0).then_some(log_term);

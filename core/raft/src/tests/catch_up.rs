@@ -317,6 +317,7 @@ fn second_export_at_same_index_replaces_first() {
     for data in ["a", "b"] {
         meta.digest.0 ^= 1;
         let install = InstallSnapshot {
+            checksum: None,
             term: meta.term,
             meta: meta.clone(),
             total: 1 << 40,

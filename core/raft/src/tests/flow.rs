@@ -64,6 +64,26 @@ fn byte_window_blocks_until_ack() {
 }
 
 #[test]
+fn byte_window_follows_acknowledged_rate() {
+    let mut cluster = Cluster::with_config(3, |_| {});
+    cluster.elect(1);
+    let entries_in_first_window = |cluster: &mut Cluster| {
+        cluster.propose_batch(1, &[32 << 10; 32]);
+        let entries = appends_in_flight(cluster, 2).concat().len();
+        cluster.deliver_all();
+        entries
+    };
+    assert_eq!(entries_in_first_window(&mut cluster), 4);
+    assert_eq!(entries_in_first_window(&mut cluster), 32);
+
+    for _ in 0..30 {
+        cluster.fire_timer(1);
+        cluster.deliver_all();
+    }
+    assert_eq!(entries_in_first_window(&mut cluster), 4);
+}
+
+#[test]
 fn oversized_entry_is_sent_when_window_is_empty() {
     let mut cluster = Cluster::with_config(3, |config| {
         (config.max_bytes_in_flight, config.max_bytes_per_append) = (100, 100);

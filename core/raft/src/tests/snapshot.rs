@@ -62,7 +62,7 @@ pub(super) fn install_snapshot(term: Term, last: (u64, u64), data: &'static [u8]
     };
     let total = data.len() as u64;
     let data = Bytes::from_static(data);
-    Message::InstallSnapshot(Box::new(InstallSnapshot { term, meta, total, offset: 0, data, round: 0 }))
+    Message::InstallSnapshot(Box::new(InstallSnapshot { term, meta, total, checksum: None, offset: 0, data, round: 0 }))
 }
 
 /// §7: "each server takes snapshots independently, covering just the committed entries in its log".
@@ -351,7 +351,22 @@ fn newer_snapshot_does_not_abort_transfer() {
 
 /// Two nodes may encode one state differently, so equal metadata does not allow a new leader to resume a transfer.
 #[test]
-fn new_leader_restarts_transfer() {
+fn chunks_of_two_terms_need_equal_checksums() {
+    let checksum = Some(Digest(1));
+    for (first, second) in [(checksum, checksum), (checksum, Some(Digest(2))), (checksum, None), (None, None)] {
+        let mut cluster = manual_snapshot_cluster(&[]);
+        for (leader, term, checksum, offset) in [(1, Term(1), first, 0), (2, Term(2), second, 2)] {
+            let Message::InstallSnapshot(whole) = install_snapshot(Term(1), (7, 1), b"abab") else { unreachable!() };
+            let half = InstallSnapshot { term, checksum, offset, data: "ab".into(), ..*whole };
+            cluster.inject_message(leader, 3, Message::InstallSnapshot(Box::new(half)));
+        }
+        let is_installed = cluster.node(3).protocol().snapshot().is_some();
+        assert_eq!(is_installed, second == checksum, "{first:?}, {second:?}");
+    }
+}
+
+#[test]
+fn new_leader_resumes_transfer_of_same_snapshot() {
     let mut cluster = cluster_with_lagging_follower(&[], 4);
     run_heartbeat_losing_first(
         &mut cluster,
@@ -374,7 +389,7 @@ fn new_leader_restarts_transfer() {
         }
         true
     });
-    assert_eq!((cluster.role(2), first_offset.get(), cluster.stored_snapshot_index(3)), (Role::Leader, Some(3), 5));
+    assert_eq!((cluster.role(2), first_offset.get(), cluster.stored_snapshot_index(3)), (Role::Leader, Some(6), 5));
 }
 
 /// A receiver enforces `max_bytes`, so a peer cannot exhaust its memory.

@@ -15,6 +15,13 @@ use crate::driver::response::ProposeError;
 /// How long a follower waits for the leader's response before it assumes that a packet was lost.
 const FORWARD_TIMEOUT: TimeDelta = TimeDelta::from_secs(1);
 
+/// It waits this much longer for each byte of the command, which is the byte's time at 1 Mbit/s. On a slow link,
+/// copies of a large command would only queue behind it, and the leader would replicate each of them.
+const FORWARD_US_PER_BYTE: u64 = 8;
+
+/// A Byzantine replica allows that time for the previous copy of a command that is larger than this.
+const LARGE_COMMAND_BYTES: u64 = 32 << 10;
+
 /// The interval between the resubmissions of a Byzantine replica doubles at most this many times.
 const MAX_DOUBLINGS: u32 = 3;
 
@@ -107,8 +114,10 @@ impl Gateway {
     pub fn retry_forwarded(&mut self, now: MonoTime) {
         let delay = self.window.response_delay();
         for pending in self.pending_requests.values_mut() {
+            let bytes = pending.proposal.as_ref().map_or(0, |proposal| proposal.payload.len() as u64);
+            let timeout = TimeDelta(FORWARD_TIMEOUT.0 + bytes * FORWARD_US_PER_BYTE);
             let is_due = match pending.attempt {
-                Attempt::InFlight { sent_at, leader } => leader.is_some() && sent_at + FORWARD_TIMEOUT + delay < now,
+                Attempt::InFlight { sent_at, leader } => leader.is_some() && sent_at + timeout + delay < now,
                 Attempt::Failed(_) => true,
             };
             if is_due
@@ -143,7 +152,14 @@ impl Gateway {
         }
 
         let waited = now - (timer.started_at + self.window.response_delay());
-        let timeout_us = interval.0.saturating_mul(1 << timer.doublings);
+        let mut timeout_us = interval.0.saturating_mul(1 << timer.doublings);
+        // The first resubmission must not wait, because it is how the other replicas learn of a dead leader.
+        if timer.doublings > 0 {
+            let proposals = self.pending_requests.values().filter_map(|pending| pending.proposal.as_ref());
+            let sizes = proposals.map(|proposal| proposal.payload.len() as u64);
+            let large_bytes: u64 = sizes.filter(|bytes| *bytes > LARGE_COMMAND_BYTES).sum();
+            timeout_us = timeout_us.saturating_add(large_bytes * FORWARD_US_PER_BYTE);
+        }
         let is_stalled = waited.0 > timeout_us;
         if is_stalled {
             timer.started_at = now;

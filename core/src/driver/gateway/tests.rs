@@ -244,6 +244,15 @@ fn resubmission_keeps_groups_and_backs_off() {
 }
 
 #[test]
+fn large_command_is_resubmitted_once_per_transmission() {
+    let (mut cluster, _) = cluster_with_submitted_turns(0);
+    cluster.submit_write("v".repeat(100_000), None);
+    cluster.take_proposals(MonoTime(0));
+    let is_due = |now_ms: &u64| !cluster.gateway.resubmit(MonoTime(now_ms * 1_000), TimeDelta(50_000)).is_empty();
+    assert_eq!(Vec::from_iter((0..=1_500).step_by(100).filter(is_due)), [100, 1_100]);
+}
+
+#[test]
 fn retry_replaces_in_flight_attempt() {
     let mut cluster = Cluster::new();
     let caller = cluster.next_request_id();
@@ -346,9 +355,10 @@ fn forwarded_command_is_retried_under_new_leader_and_executes_once() {
 #[test]
 fn forwarded_command_is_retried_after_lost_packet() {
     let (mut cluster, _, proposal) = cluster_with_forwarded_command();
-    cluster.gateway.retry_forwarded(MonoTime(1));
-    assert!(!cluster.gateway.has_unsubmitted());
     cluster.gateway.retry_forwarded(time_past(Duration::from_secs(1)));
+    assert!(!cluster.gateway.has_unsubmitted(), "the command may still be on a slow link");
+    let time_at_1_mbit = Duration::from_micros(8 * proposal.payload.len() as u64);
+    cluster.gateway.retry_forwarded(time_past(Duration::from_secs(1) + time_at_1_mbit));
     assert_eq!(cluster.take_proposals(MonoTime(0)), [proposal]);
 }
 

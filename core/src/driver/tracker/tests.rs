@@ -57,15 +57,21 @@ fn stale_or_other_term_rejection_reports_no_loss() {
     );
 }
 
+/// A heartbeat overtakes a large append, and the follower's two responses change places too.
 #[test]
-fn loss_is_reported_once_and_remembered() {
-    let mut tracker = ProgressTracker::default();
-    tracker.on_durable_through(PEER, term_and_round(2, 5), LogIndex(37));
-    let loss = LogLoss { node: PEER, acknowledged: LogIndex(37), held: LogIndex(3), is_missing: true };
-    assert_eq!(tracker.on_log_ends_by(PEER, term_and_round(2, 6), LogIndex(3)), Some(loss));
-    assert_eq!(tracker.on_log_ends_by(PEER, term_and_round(2, 7), LogIndex(3)), None);
-    tracker.on_durable_through(PEER, term_and_round(2, 8), LogIndex(36));
-    assert_eq!(tracker.losses(), [loss]);
-    tracker.on_durable_through(PEER, term_and_round(2, 9), LogIndex(37));
-    assert_eq!(tracker.losses(), [LogLoss { is_missing: false, ..loss }]);
+fn only_request_sent_after_acknowledgement_shows_loss() {
+    let log = Log::with_base(crate::snapshot::LogBase::NONE, &[]);
+    let acknowledgement = ProgressHint::DurableThrough(term_and_round(2, 5), LogIndex(37));
+    let rejection = |round| ProgressHint::EndsAtOrBefore(term_and_round(2, round), LogIndex(3));
+    let loss = LogLoss { node: PEER, term: Term(2), acknowledged: LogIndex(37), held: LogIndex(3) };
+    let leads_term = |term| Some((Term(term), 8));
+
+    for (heartbeat_round, loss_in_round_9) in [(leads_term(2), Some(loss)), (leads_term(3), None), (None, None)] {
+        let mut tracker = ProgressTracker::default();
+        tracker.on_hint(PEER, acknowledgement, heartbeat_round, &log);
+        for round in 5..=8 {
+            assert_eq!(tracker.on_hint(PEER, rejection(round), heartbeat_round, &log), None);
+        }
+        assert_eq!(tracker.on_hint(PEER, rejection(9), heartbeat_round, &log), loss_in_round_9);
+    }
 }

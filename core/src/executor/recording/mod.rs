@@ -351,7 +351,7 @@ impl<P: Recordable, C: Clock, M: LogApplier> RecordingExecutor<P, C, M> {
         self.node.set_backlog_limit(bytes);
     }
 
-    /// Records and queues a message that the protocol did not produce, on behalf of a Byzantine replica.
+    /// Records and queues a message that the protocol did not produce: a keep-alive, or a Byzantine replica's lie.
     pub fn inject_message(&mut self, to: NodeId, message: P::Message) {
         self.node.hook.read_clock();
         self.node.act(|_, effects| effects.send(to, message, None));

@@ -198,7 +198,8 @@ fn may_come_from_learner<C, M>(node: &RaftNode<C, M>, message: &raft::Message) -
         | raft::Message::TimeoutNow(_)
         | raft::Message::FeedEdge(_)
         | raft::Message::Relay(_)
-        | raft::Message::Relayed(_) => false,
+        | raft::Message::Relayed(_)
+        | raft::Message::KeepAlive(_) => false,
     };
     is_passive && message.term() <= node.protocol().current_term()
 }

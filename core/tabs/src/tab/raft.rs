@@ -214,5 +214,6 @@ fn message_kind(message: &raft::Message) -> &'static str {
         raft::Message::ReadIndex(_) => "read index request",
         raft::Message::ReadIndexReply(_) => "read index",
         raft::Message::TimeoutNow(_) => "leadership transfer",
+        raft::Message::KeepAlive(_) => "heartbeat",
     }
 }

@@ -2,7 +2,7 @@
 
 use quorumscope_node::net::peers::Peers;
 use quorumscope_node::os::entropy::random_seed;
-use quorumscope_node::runtime::{NodeError, RunningNode};
+use quorumscope_node::runtime::{NodeError, RunningNode, StopReason};
 use quorumscope_node::setup::backup::groups::GroupsBackup;
 use quorumscope_node::setup::config::NodeConfig;
 use quorumscope_server::daemon::{check_backup, check_needs_no_backup, span_queue, wait_for_failure};
@@ -58,8 +58,8 @@ impl GroupDaemon {
         }
     }
 
-    /// Starts a node from a data directory formatted by [`Self::init`]. If a group's log is corrupt, waits
-    /// until it has been repaired from a peer.
+    /// Starts a node from a data directory formatted by [`Self::init`]. If a group's log is corrupt or has lost
+    /// entries, waits until it has been repaired from a peer.
     ///
     /// # Errors
     /// Fails if the configuration is invalid, the data directory is unusable, or a listen address cannot be bound.
@@ -82,6 +82,12 @@ impl GroupDaemon {
     /// Waits until the node or its API fails, or the federation permanently rejects the node, and returns the reason.
     pub async fn failure(&mut self) -> String {
         wait_for_failure(&self.node, &mut self.tasks).await
+    }
+
+    /// Whether the node has failed because it lost entries. Stopping it and starting it again repairs its logs.
+    #[must_use]
+    pub fn needs_repair(&self) -> bool {
+        matches!(self.node.stop_reason(), Some(StopReason::NeedsRepair(_)))
     }
 
     /// Shuts down gracefully: transfers the leadership of each group, completes pending writes, and releases the data

@@ -47,8 +47,12 @@ fn agents_survive_replacing_all_initial_voters() {
     cluster.kill(&[2]);
     fs::remove_dir_all(cluster.sandbox.dir.join("cluster/n2/data")).unwrap();
     cluster.format_data_dir(2, "--init");
-    // Running peers would reject n2 for its start count. After a restart only the log identifies its disk.
-    restart(&mut cluster, &[1, 3]);
+    // Without the peers' records of its store, only the cluster log identifies its disk.
+    cluster.kill(&[1, 3]);
+    for node in [1, 3] {
+        fs::remove_file(cluster.sandbox.dir.join(format!("cluster/n{node}/data/peers"))).unwrap();
+        cluster.start(node);
+    }
     cluster.start(2);
     assert!(!cluster.await_exit(2).success());
     assert!(cluster.read_log(2).contains("n2 has lost its data directory"));

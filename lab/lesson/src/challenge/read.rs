@@ -6,7 +6,7 @@ use toml::Spanned;
 use toml::de::DeValue;
 
 use super::{Challenge, Condition, Control, MAX_MOVES, MoveKind, TableLines};
-use crate::read::{ParseResult, Value, parse_toml};
+use crate::read::{ParseResult, Value, find_expectation, parse_toml};
 use crate::script::{Entry, Layer};
 use crate::{Error, MAX_BYTES, SpannedString};
 
@@ -16,10 +16,6 @@ const CHALLENGE_KEYS: [&str; 14] = [
     "why",
 ];
 const MOVE_KEYS: [&str; 8] = ["id", "say", "by", "select", "among", "uses", "turn", "steps"];
-
-/// Scenario keys that a challenge cannot have, each with the alternative.
-const REJECTED_KEYS: [(&str, &str); 2] =
-    [("until", "use \"limit\" to bound an attempt"), ("expect", "use \"given\", \"goals\" or \"keep\"")];
 
 /// The moves that need no definition: id, label and step.
 const STANDARD_MOVES: [(&str, &str, &str); 6] = [
@@ -63,10 +59,11 @@ impl Challenge {
         let toml = Spanned::new(0..0, DeValue::Table(parse_toml(text)?));
         let file = Value { file: text, key: "a challenge", toml: &toml };
         let table = file.table("")?;
-        for (key, advice) in REJECTED_KEYS {
-            if let Some(value) = file.get(key) {
-                return Err(value.error(format!("a challenge cannot have \"{key}\"; {advice}")));
-            }
+        if let Some(value) = file.get("until") {
+            return Err(value.error("a challenge cannot have \"until\"; use \"limit\" to bound an attempt"));
+        }
+        if let Some(value) = find_expectation(file) {
+            return Err(value.error("a challenge cannot have \"expect\"; use \"given\", \"goals\" or \"keep\""));
         }
 
         let require = |key, meaning| file.require("a challenge", key, meaning);

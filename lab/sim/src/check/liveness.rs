@@ -73,9 +73,12 @@ pub enum Unchecked {
     /// The network still loses messages at random.
     #[error("the message loss never ends")]
     MessageLoss,
-    /// The timeouts are too short or too close together, or the bandwidth is limited.
+    /// The timeouts are too short or too close together.
     #[error("the timeouts guarantee no progress with these links and disks")]
     Timing,
+    /// Clients never stop, or retries and retransmissions alone can fill a link of limited bandwidth.
+    #[error("the load or its retries can exceed the bandwidth")]
+    Bandwidth,
 }
 
 /// A fault-free period in which the cluster must make progress.

@@ -20,6 +20,7 @@ mod byzantine;
 mod conviction;
 pub mod early;
 mod edge;
+pub(crate) mod excuse;
 pub(crate) mod execution;
 mod history;
 pub mod linearizable;

@@ -9,7 +9,7 @@ use quorumscope_core::quorum::ByzantineQuorum;
 use quorumscope_core::record::{Endpoint, Names};
 use quorumscope_core::types::{ClientId, LogIndex, NodeId, Term, Time, TimeDelta, WallTime};
 
-use super::liveness::Unchecked;
+use super::excuse::StallRisk;
 use super::log_time::TimeSample;
 use super::property::{CHANGES_FINISH, KEYS_EXPIRE, READINESS, REQUESTS_COMPLETE, TERMS_SETTLE, VOTERS_VOTE};
 use crate::state::Violation;
@@ -63,8 +63,8 @@ pub(crate) struct Sample {
     pub(crate) changes: Vec<(NodeId, MembershipChange)>,
     /// The term or view that a majority has reached; `None` if leaders rotate.
     pub(crate) term: Option<Term>,
-    /// A condition that would explain a stall, with the settings of this run.
-    pub(crate) stall_risk: Option<Unchecked>,
+    /// The conditions that could explain a stall, with the settings of this run.
+    pub(crate) stall_risks: Vec<StallRisk>,
 }
 
 /// The state of a healthy voter.
@@ -199,6 +199,11 @@ impl RecoveryChecks {
         let committed = self.previous.committed.0.saturating_sub(self.first_commit.0);
         let blocks = committed.min(self.max_backlog) / self.guarantees.block_requests.max(1);
         TimeDelta(self.guarantees.block_time.0.saturating_mul(blocks))
+    }
+
+    /// The time allowed for a request, without queueing. No other obligation has more.
+    pub(crate) fn response_time(&self) -> TimeDelta {
+        self.guarantees.response
     }
 
     fn check_requests(&self, sample: &Sample) -> Option<Violation> {
@@ -395,6 +400,8 @@ impl Absence {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::check::excuse::{Excuses, StallScope};
+    use crate::check::liveness::Unchecked;
 
     const SECOND_US: u64 = 1_000_000;
 
@@ -426,7 +433,7 @@ mod tests {
                 backlog: 0,
                 changes: Vec::new(),
                 term: Some(Term(1)),
-                stall_risk: None,
+                stall_risks: Vec::new(),
             };
             edit_sample(second, &mut sample);
             sample
@@ -441,7 +448,13 @@ mod tests {
             terms: 4,
         };
         let mut checks = RecoveryChecks::new(guarantees, &sample(1), Names::NONE);
-        let violation = (1..40).find_map(|second| checks.observe(sample(second)).pop())?;
+        let mut excuses = Excuses::default();
+        let violation = (1..40).find_map(|second| {
+            let sample = sample(second);
+            excuses.observe(sample.at, sample.committed, sample.term, &sample.stall_risks);
+            let violations = checks.observe(sample);
+            violations.into_iter().rfind(|violation| excuses.explain(violation, guarantees.response).is_none())
+        })?;
         Some((violation.property, violation.at.0 / SECOND_US))
     }
 
@@ -455,6 +468,28 @@ mod tests {
         let violation =
             first_violation(FaultModel::Crash, |_, sample| sample.oldest_request = Some((Time(0), ClientId(1))));
         assert_eq!(violation, Some((REQUESTS_COMPLETE.into(), 14)));
+    }
+
+    /// A request is pending in the driver of n1, and is due in second 14.
+    #[test]
+    fn excuse_covers_only_its_own_stall() {
+        let first_failure = |scope, last_second, edit_sample: fn(u64, &mut Sample)| {
+            let violation = first_violation(FaultModel::Crash, |second, sample| {
+                sample.voters[0].oldest_call = Some(Time(0));
+                if second <= last_second {
+                    sample.stall_risks.push(StallRisk { reason: Unchecked::SlowRepair, scope });
+                }
+                edit_sample(second, sample);
+            });
+            violation.map(|(_, second)| second)
+        };
+        for scope in [StallScope::Elections, StallScope::Commits, StallScope::Node(NodeId(2)), StallScope::Clients] {
+            assert_eq!(first_failure(scope, 99, |_, _| {}), Some(14), "{scope:?}");
+        }
+        assert_eq!(first_failure(StallScope::Elections, 99, |second, sample| sample.term = Some(Term(second))), None);
+        assert_eq!(first_failure(StallScope::Commits, 99, |_, sample| sample.committed = LogIndex(1)), None);
+        assert_eq!(first_failure(StallScope::Node(NodeId(1)), 99, |_, _| {}), None);
+        assert_eq!(first_failure(StallScope::Node(NodeId(1)), 5, |_, _| {}), Some(18), "the excuse ends");
     }
 
     #[test]

@@ -6,10 +6,11 @@
 
 use quorumscope_core::types::{Time, TimeDelta};
 
+use crate::check::excuse::Excuses;
 use crate::check::liveness::{FaultFreePeriod, Unchecked};
 use crate::check::property::{CLIENT_REQUEST, COMMITS_UNDER_LOAD};
 use crate::check::recovery::{Guarantees, RecoveryChecks};
-use crate::scenario::{Run, StepCommand, postpone_to_first_request};
+use crate::scenario::{Overload, Run, StepCommand, possible_overload, postpone_to_first_request};
 use crate::sim::ActiveFaults;
 use crate::state::Violation;
 
@@ -43,8 +44,9 @@ pub struct ProgressMonitor {
     pending_liveness: Option<FaultFreePeriod>,
     next_sample_at: Option<Time>,
     recovery: Option<RecoveryChecks>,
-    /// The first condition in this period under which the protocol promises no progress, but often makes some.
-    stall_risk: Option<Unchecked>,
+    excuses: Excuses,
+    /// The reason for the first violation that was excused.
+    excused_by: Option<Unchecked>,
     result: ProgressResult,
 }
 
@@ -55,14 +57,24 @@ impl ProgressMonitor {
         let scenario = run.scenario();
         let period = run.fault_free_period();
         let result = ProgressResult::default();
-        let mut monitor =
-            Self { period, pending_liveness: None, next_sample_at: None, recovery: None, stall_risk: None, result };
+        let mut monitor = Self {
+            period,
+            pending_liveness: None,
+            next_sample_at: None,
+            recovery: None,
+            excuses: Excuses::default(),
+            excused_by: None,
+            result,
+        };
 
         let (_, max_latency) = scenario.network.latency;
+        let overload = possible_overload(scenario);
         if period.deadline() >= scenario.until {
             monitor.result.unchecked = Some(Unchecked::TooShort);
         } else if !scenario.settings.sweep(scenario.protocol).guarantees_liveness(max_latency) {
             monitor.result.unchecked = Some(Unchecked::Timing);
+        } else if overload == Overload::Always || (overload == Overload::WithLargeValues && !HAS_RECOVERY_CHECKS) {
+            monitor.result.unchecked = Some(Unchecked::Bandwidth);
         } else {
             monitor.pending_liveness = Some(postpone_to_first_request(scenario, period));
             if HAS_RECOVERY_CHECKS {
@@ -104,12 +116,11 @@ impl ProgressMonitor {
     pub fn finish(mut self, run: &Run) -> ProgressResult {
         // The checks under load have their own bounds for slow links and disks. Only the last steady period counts.
         let is_checked_under_load = run.simulation().why_unchecked(COMMITS_UNDER_LOAD).is_none();
-        if self.result.unchecked == Some(Unchecked::Timing) && is_checked_under_load {
+        if matches!(self.result.unchecked, Some(Unchecked::Timing | Unchecked::Bandwidth)) && is_checked_under_load {
             self.result.unchecked = None;
         }
-        if self.stall_risk.is_some() && !self.result.violations.is_empty() {
-            self.result.violations.clear();
-            self.result.unchecked = self.stall_risk;
+        if self.excused_by.is_some() && self.result.violations.is_empty() {
+            self.result.unchecked = self.excused_by;
         }
         self.result
     }
@@ -141,7 +152,19 @@ impl ProgressMonitor {
         } else if !lacks_leader && all_clients_give_up {
             self.result.unchecked.get_or_insert(Unchecked::NoRetry);
         }
-        self.result.violations.push(violation);
+        self.report(violation);
+    }
+
+    /// Keeps the first violation of each property that has no excuse.
+    fn report(&mut self, violation: Violation) {
+        if HAS_RECOVERY_CHECKS
+            && let Some(checks) = &self.recovery
+            && let Some(reason) = self.excuses.explain(&violation, checks.response_time())
+        {
+            self.excused_by.get_or_insert(reason);
+        } else if self.result.violations.iter().all(|earlier| earlier.property != violation.property) {
+            self.result.violations.push(violation);
+        }
     }
 
     /// Postpones a failed liveness check by one sample, if the cluster is committing a backlog. Returns whether it did.
@@ -166,7 +189,7 @@ impl ProgressMonitor {
         let next_sample_at = now + interval;
         self.next_sample_at = if next_sample_at < run.until() { Some(next_sample_at) } else { None };
 
-        let sample = match run.sample_recovery() {
+        let mut sample = match run.sample_recovery() {
             Ok(sample) => sample,
             Err(reason) => {
                 self.recovery = None;
@@ -175,7 +198,10 @@ impl ProgressMonitor {
             }
         };
 
-        self.stall_risk = self.stall_risk.or(sample.stall_risk);
+        if possible_overload(run.scenario()) == Overload::Never {
+            sample.stall_risks.retain(|risk| risk.reason != Unchecked::Bandwidth);
+        }
+        self.excuses.observe(sample.at, sample.committed, sample.term, &sample.stall_risks);
         let checks = self.recovery.get_or_insert_with(|| {
             RecoveryChecks::new(recovery_guarantees(run), &sample, &run.simulation().setup().names)
         });
@@ -185,9 +211,7 @@ impl ProgressMonitor {
             }
         }
         for violation in checks.observe(sample) {
-            if self.result.violations.iter().all(|earlier| earlier.property != violation.property) {
-                self.result.violations.push(violation);
-            }
+            self.report(violation);
         }
     }
 }

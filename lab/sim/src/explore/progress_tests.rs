@@ -51,6 +51,26 @@ fn removed_node_explains_stall_of_paper_preset() {
     assert_eq!((outcome.violations, outcome.unchecked), (Vec::new(), Some(Unchecked::RemovedNode)));
 }
 
+/// The large values, whose timeout is too short, are written long before n3 rejects the snapshot that it needs.
+#[test]
+fn finished_large_writes_excuse_no_later_stall() {
+    let text = "protocol = 'raft'
+        nodes = 3
+        until = '40s'
+        protocol-config = { max_snapshot_bytes = 1000, retained_entries = 0 }
+        network = { latency = '5ms', bandwidth = 1000000 }
+        client = [{}, { operations = 10, keys = 100, value_bytes = 130000, think = '1ms' }]
+        step = [
+            { at = '0s', crash = 'n3' },
+            { at = '5s', snapshot = ['n1', 'n2'] },
+            { at = '6s', crash = 'n2' },
+            { at = '7s', restart = 'n3' },
+            { at = '7s', propose = { command = 'set x = 1' } },
+        ]";
+    let outcome = explore_valid(&Scenario::from_toml(text).expect("a scenario"));
+    assert!(outcome.unchecked.is_none() && !outcome.violations.is_empty(), "{:?}", outcome.unchecked);
+}
+
 #[test]
 fn load_before_last_fault_does_not_count_as_checked() {
     for latency in ["200ms", "5s"] {
@@ -260,4 +280,32 @@ fn recovery_property_without_obligation_is_unchecked() {
     let text = format!("protocol = 'hotstuff'\nnodes = 4\nsigner = 'cheap'\nuntil = '99s'\nstep = [{WRITE_STEP}]");
     let rotating_leaders = Scenario::from_toml(&text).expect("a scenario");
     assert!(is_checked(&rotating_leaders, REQUESTS_COMPLETE) && !is_checked(&rotating_leaders, TERMS_SETTLE));
+}
+
+/// Clients at the leader refill its queue at once, but a follower's driver retries only in each sweep.
+#[test]
+fn rejected_requests_have_their_turn() {
+    let busy_client = "{ operations = 'endless', think = '1us', timeout = '30s', pause = '5ms' }";
+    let busy_clients = [busy_client; 4].join(", ");
+    for (protocol, limits) in [("raft", "max_uncommitted = 1"), ("paxos", "max_queued = 1, window = 1")] {
+        assert_progress(&format!(
+            "protocol = '{protocol}'
+            nodes = 3
+            until = '8s'
+            open_sessions = true
+            network.latency = '100us'
+            disk = '41ms'
+            protocol-config = {{ {limits} }}
+            client = [{{ driver = true, timeout = '30s' }}, {busy_clients}]
+            step = [
+                {{ at = '0s', timeout = 'n1' }},
+                {{ at = '1s', propose = {{ client = 'c1', to = 'n2', command = 'set a = 1' }} }},
+                {{ at = '1s', propose = {{ client = 'c1', to = 'n3', command = 'set b = 1' }} }},
+            ]
+            expect = [
+                {{ by = '4s', state = {{ key = 'a', value = '1' }} }},
+                {{ by = '4s', state = {{ key = 'b', value = '1' }} }},
+            ]"
+        ));
+    }
 }

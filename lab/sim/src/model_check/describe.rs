@@ -168,6 +168,7 @@ fn describe_message(message: &Message) -> String {
                 AppendOutcome::Conflict { rejected, .. } => format!("conflict at {rejected}"),
                 AppendOutcome::StaleTerm => "stale term".to_owned(),
                 AppendOutcome::OtherSubscription => "different subscription".to_owned(),
+                AppendOutcome::Alive => "alive".to_owned(),
             };
             format!("AppendEntriesReply({}, {outcome})", reply.term)
         }

@@ -403,7 +403,8 @@ fn without_round(mut message: Message) -> Message {
         | Message::RequestVoteReply(_)
         | Message::ReadIndex(_)
         | Message::ReadIndexReply(_)
-        | Message::TimeoutNow(_) => {}
+        | Message::TimeoutNow(_)
+        | Message::KeepAlive(_) => {}
     }
     message
 }

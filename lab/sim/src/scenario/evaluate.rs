@@ -36,6 +36,18 @@ impl ExpectationResult {
     pub fn is_undecided(&self) -> bool {
         self.held.is_none() && self.settled.is_some()
     }
+
+    /// Returns an undecided result for each expectation of `original` that `changed` lacks. Its detail is `reason`.
+    #[must_use]
+    pub fn dropped(original: &Scenario, changed: &Scenario, reason: &str) -> Vec<Self> {
+        let kept = Evaluator::new(changed).results;
+        let mut dropped = Evaluator::new(original).results;
+        dropped.retain(|result| kept.iter().all(|other| other.text != result.text));
+        for result in &mut dropped {
+            settle(result, Time(0), None, reason.into());
+        }
+        dropped
+    }
 }
 
 /// Evaluates expectations during a run.

@@ -18,6 +18,7 @@ use super::units::format_instant;
 use crate::check::linearizable;
 use crate::check::liveness::FaultFreePeriod;
 use crate::check::property::{CLIENT_REQUEST, LINEARIZABILITY, LIVENESS};
+use crate::protocols::ProtocolName;
 use crate::sim::{NodeRef, Simulation};
 use crate::state::{OperationView, Violation};
 use crate::text;
@@ -260,22 +261,29 @@ impl FactContext<'_> {
         })
     }
 
+    /// Compares the number that the picture shows, which restarts in each epoch and in each phase of the hybrid.
     fn check_term(&self, targets: &[Selector], bound: Bound) -> Result<(), UnmetReason> {
         if targets.is_empty() {
             let highest_term = select::live_nodes(self.simulation).map(|(_, state)| state.status.term).max();
-            let Term(highest_term) = highest_term.ok_or_else(no_live_node)?;
+            let Term(highest_term) = highest_term.ok_or_else(no_live_node)?.within_instance();
             if bound.matches(highest_term) {
                 return Ok(());
             }
             return Err(format!("the highest term is {highest_term}").into());
         }
+        // A replica takes the number of a view when it requests it, but has a primary only once it has entered it.
+        let needs_leader = matches!(bound, Bound::Exactly(_))
+            && matches!(self.scenario.protocol, ProtocolName::Pbft | ProtocolName::Hybrid);
         self.check_each_running(targets, |node, state| {
-            let Term(term) = state.status.term;
-            if bound.matches(term) {
-                Ok(())
+            let Term(term) = state.status.term.within_instance();
+            let relation = if !bound.matches(term) {
+                "is in"
+            } else if needs_leader && state.status.leader.is_none() {
+                "has no leader in"
             } else {
-                Err(format!("{node} is in term {term}", node = self.names().node(node)))
-            }
+                return Ok(());
+            };
+            Err(format!("{node} {relation} term {term}", node = self.names().node(node)))
         })
     }
 

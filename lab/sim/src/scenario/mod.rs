@@ -71,6 +71,7 @@ pub use generate::cuts_and_pauses;
 #[cfg(not(target_family = "wasm"))]
 pub use generate::lecture::{lecture_run, varied_lecture_run};
 pub use properties::slug;
+pub(crate) use run::{Overload, possible_overload};
 pub use run::{Run, RunError};
 pub use units::{format_duration, parse_duration};
 pub use vocabulary::{properties_of, property, protocol, rule};

@@ -64,18 +64,38 @@ fn messages_queue_for_limited_bandwidth() {
     assert!(unlimited < 1_150 && (unlimited + 120..unlimited + 200).contains(&limited), "{unlimited} and {limited}");
 }
 
+/// A network whose links carry 1,000 bytes in a millisecond, and the link from n1 to n2.
+fn limited_links() -> (Links<()>, (Endpoint, Endpoint)) {
+    let network = Network { bandwidth: NonZeroU32::new(1_000_000), ..Network::default() };
+    (Links::new(network, Vec::new(), Rng::new(1, 1)), (Endpoint::Node(NodeId(1)), Endpoint::Node(NodeId(2))))
+}
+
 #[test]
 fn full_link_queue_drops_messages() {
-    let network = Network { bandwidth: NonZeroU32::new(1_000), ..Network::default() };
-    let mut links = Links::<()>::new(network, Vec::new(), Rng::new(1, 1));
-    let n1 = Endpoint::Node(NodeId(1));
-    let n2 = Endpoint::Node(NodeId(2));
-    let message_bytes = 1_500;
-    let mut departure_ms = |at_us, link| links.enqueue(Time(at_us), link, message_bytes).map(|time| time.0 / 1_000);
+    let (mut links, (n1, n2)) = limited_links();
+    let mut arrival_s = |at_s: u64, link| {
+        let arrival = links.enqueue(Time(at_s * 1_000_000), link, 20_000_000, false, TimeDelta(0));
+        arrival.map(|time| time.0 / 1_000_000)
+    };
 
-    assert_eq!(departure_ms(0, (n1, n2)), Some(1_500));
-    assert_eq!(departure_ms(0, (n1, n2)), Some(3_000));
-    assert_eq!(departure_ms(0, (n1, n2)), None);
-    assert_eq!(departure_ms(0, (n2, n1)), Some(1_500));
-    assert_eq!(departure_ms(2_000_000, (n1, n2)), Some(2_500));
+    assert_eq!(arrival_s(0, (n1, n2)), Some(20));
+    assert_eq!(arrival_s(0, (n1, n2)), Some(40));
+    assert_eq!(arrival_s(0, (n1, n2)), None);
+    assert_eq!(arrival_s(0, (n2, n1)), Some(20));
+    assert_eq!(arrival_s(30, (n1, n2)), Some(60));
+}
+
+#[test]
+fn only_urgent_messages_bypass_backlog() {
+    let (mut links, link) = limited_links();
+    let mut arrival_us = |bytes, is_urgent, latency_us| {
+        links.enqueue(Time(0), link, bytes, is_urgent, TimeDelta(latency_us)).map(|time| time.0)
+    };
+
+    assert_eq!(arrival_us(1_000, false, 500), Some(1_500));
+    assert_eq!(arrival_us(100, true, 0), Some(1_500), "without a backlog, the order holds");
+    assert_eq!(arrival_us(50_000, false, 0), Some(51_100));
+    assert_eq!(arrival_us(100, true, 0), Some(100));
+    assert_eq!(arrival_us(100, true, 0), Some(200));
+    assert_eq!(arrival_us(100, false, 0), Some(51_400), "urgent messages use bandwidth too");
 }

@@ -26,6 +26,7 @@ use crate::check::recovery::Sample;
 use crate::sim::{CommandError, MessageEvent, RecordingLevel, Setup, SetupError, Simulation};
 use fault_free::fault_end;
 pub(super) use fault_free::fault_free_period;
+pub(crate) use fault_free::{Overload, possible_overload};
 use waiting::{WaitingStep, observes_messages};
 
 /// A running scenario.

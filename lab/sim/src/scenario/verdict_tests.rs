@@ -128,3 +128,47 @@ fn response_nothing_matches_only_absent_value() {
     ];
     assert_verdicts(ProtocolName::Raft, setup, &cases);
 }
+
+#[test]
+fn term_restarts_in_each_epoch() {
+    let setup = "until = '9s'\nstep = [{ at = '1s', members = { remove = 'n4' } }]";
+    let cases = [
+        ("at = '9s', members = { voters = ['n1', 'n2', 'n3'] }", HELD),
+        ("always = true, term = { at_most = 999 }", HELD),
+        ("at = '9s', term = { node = 'n1', at_least = 1000 }", FAILED),
+    ];
+    for protocol in ProtocolName::ALL.into_iter().filter(|protocol| protocol.is_bft()) {
+        assert_verdicts(protocol, setup, &cases);
+    }
+}
+
+/// With this seed, the switch completes a request that the two-round mode had begun.
+#[test]
+fn switch_does_not_lengthen_timeout_of_pbft() {
+    let text = "protocol = 'hybrid'\nnodes = 10\nseed = 5\nuntil = '12s'\nclient = [{ operations = 30 }]
+        step = [
+            { at = '2s', crash = ['n1', 'n2', 'n3'] },
+            { when = 'n4 is in view 3', expect = { role = { node = 'n4', is = 'primary' } } },
+        ]";
+    let mut run = Run::new(&Scenario::from_toml(text).unwrap()).unwrap();
+    run.run_to_end();
+    assert!(run.succeeded(), "{:?}", run.expectations());
+}
+
+/// The hybrid passes view 2 twice: in its switch, and under PBFT.
+#[test]
+fn step_waits_until_view_is_entered() {
+    for protocol in ["pbft", "hybrid"] {
+        let text = format!(
+            "protocol = '{protocol}'\nnodes = 7\nsigner = 'cheap'\nuntil = '8s'
+            step = [
+                {{ at = '1s', crash = ['n1', 'n2'] }},
+                {{ at = '1s', propose = {{ command = 'set x = 1' }} }},
+                {{ when = 'n3 is in view 2', expect = {{ role = {{ node = 'n3', is = 'primary' }} }} }},
+            ]"
+        );
+        let mut run = Run::new(&Scenario::from_toml(&text).unwrap()).unwrap();
+        run.run_to_end();
+        assert!(run.succeeded(), "{protocol}: {:?}", run.expectations());
+    }
+}

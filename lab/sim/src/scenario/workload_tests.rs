@@ -58,7 +58,8 @@ fn swarm_combines_churn_and_large_values() {
         let mut combinations = BTreeSet::new();
         for seed in 0..100 {
             let scenario = generate(protocol, 4, seed, &Profile::Swarm.plan(), SHORTEST_RUN, &[]);
-            let workload = scenario.clients[0].workload.expect("the first client has a workload");
+            // A run with bulk data has workloads of its own.
+            let Some(workload) = scenario.clients[0].workload else { continue };
             combinations.insert((workload.session_operations > 0, workload.large_value_bytes > 0));
         }
         assert_eq!(combinations.len(), 4, "{}", protocol.name());

@@ -10,7 +10,7 @@ use quorumscope_core::crypto::SignatureCheck;
 use quorumscope_core::event::Event;
 use quorumscope_core::log::Log;
 use quorumscope_core::membership::Membership;
-use quorumscope_core::protocol::{Effect, EffectsOf, Input, Protocol, TableExtent};
+use quorumscope_core::protocol::{Effect, EffectsOf, Input, Priority, Protocol, TableExtent};
 use quorumscope_core::protocols::raft::Raft;
 use quorumscope_core::record::{AnyHard, AnyMessage, Detail, NodeStatus, Recordable as _, Role};
 use quorumscope_core::replica::Bundle;
@@ -180,6 +180,12 @@ macro_rules! define_any_protocol {
             fn payload_bytes(message: &AnyMessage) -> u64 {
                 match message {
                     $(AnyMessage::$name(message) => <$protocol as Protocol>::payload_bytes(message),)+
+                }
+            }
+
+            fn priority(message: &AnyMessage) -> Priority<AnyMessage> {
+                match message {
+                    $(AnyMessage::$name(message) => <$protocol as Protocol>::priority(message).map(AnyMessage::$name),)+
                 }
             }
 

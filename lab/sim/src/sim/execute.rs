@@ -9,7 +9,7 @@ use std::hash::Hash;
 use quorumscope_core::driver::gateway_of;
 use quorumscope_core::entry::EntryKind;
 use quorumscope_core::executor::{Outgoing, StopReason};
-use quorumscope_core::protocol::{Effect, EffectOf, Effects, EffectsOf, Input, Outcome, ReadConsistency};
+use quorumscope_core::protocol::{Effect, EffectOf, Effects, EffectsOf, Input, Outcome, Priority, ReadConsistency};
 use quorumscope_core::record::{Body, ConditionKind, DropReason, Endpoint, Role, StatusChange, StatusTracker};
 use quorumscope_core::storage::Write;
 use quorumscope_core::types::{ClientId, LogIndex, NodeId, Now, RecordId, RequestNumber, Term, WriteId};
@@ -101,7 +101,18 @@ impl<P: SimProtocol> World<P> {
             );
             self.report_violation(Some(index), Some(cause), "a promise waits for its write", detail);
         }
+        if self.links.has_backlog(self.now, (from, Endpoint::Node(to))) {
+            self.send_keep_alive(index, cause, to, &message);
+        }
         self.depart(id, from, Endpoint::Node(to), Packet::Peer(message), cause);
+    }
+
+    /// Sends the keep-alive of a message that is about to wait in a link's queue, if it has one.
+    #[cold]
+    fn send_keep_alive(&mut self, index: usize, cause: RecordId, to: NodeId, message: &P::Message) {
+        if let Priority::OrderedWithKeepAlive(keep_alive) = P::priority(message) {
+            self.send(index, cause, to, keep_alive, None);
+        }
     }
 
     /// Steps a node with `input` and with any follow-up inputs, and executes the effects.

@@ -3,12 +3,14 @@
 //! Such a quorum must make progress, whatever the other nodes, links and disks do. The exceptions are the variants of
 //! [`Unchecked`]. Read `recovery` next.
 
+use quorumscope_core::protocol::BACKLOG_BYTES;
 use quorumscope_core::record::{Endpoint, Role};
 use quorumscope_core::types::{NodeId, Term, TimeDelta};
 
 use super::protocol::SimProtocol;
 use super::setup::NodeSetup;
 use super::world::{SimNode, World};
+use crate::check::excuse::{StallRisk, StallScope};
 use crate::check::liveness::Unchecked;
 use crate::protocols::{ProtocolName, Settings};
 use crate::state::Liveness;
@@ -35,9 +37,6 @@ impl<P: SimProtocol> World<P> {
         if self.links.conditions.drop_ppm > 0 {
             return Err(Unchecked::MessageLoss);
         }
-        if self.links.conditions.bandwidth.is_some() {
-            return Err(Unchecked::Timing);
-        }
 
         working.retain(|node| self.is_timely(self.links.conditions.latency.1, node));
         let healthy = self.find_quorum(&working, &|a, b| self.have_timely_link(a, b)).ok_or(Unchecked::Timing)?;
@@ -53,21 +52,59 @@ impl<P: SimProtocol> World<P> {
         Ok(healthy)
     }
 
-    /// A condition under which Raft without its extensions may stall, although `healthy` is a quorum.
-    pub(super) fn stall_risk(&self, healthy: &[&SimNode<P>]) -> Option<Unchecked> {
+    /// The conditions under which the cluster may stall, although `healthy` is a quorum.
+    pub(super) fn stall_risks(&self, healthy: &[&SimNode<P>]) -> Vec<StallRisk> {
+        let mut risks = Vec::from_iter(self.overload_risk());
         if self.setup.protocol != ProtocolName::Raft {
-            return None;
+            return risks;
         }
         for node in self.nodes.iter().filter(|node| node.liveness == Liveness::Up) {
             if !self.resists_disruption() && self.is_removed(node, healthy) && node.timer_event.is_some() {
-                return Some(Unchecked::RemovedNode);
+                risks.push(StallRisk { reason: Unchecked::RemovedNode, scope: StallScope::Elections });
             }
             let is_healthy = healthy.iter().any(|other| other.id == node.id);
             if node.role == Role::Leader && !is_healthy && self.keeps_stale_leaders() {
-                return Some(Unchecked::StaleLeader);
+                let followers = healthy.iter().filter(|other| other.term <= node.term);
+                let affected: Vec<_> = followers.map(|follower| follower.id).chain([node.id]).collect();
+                risks.extend(self.risks_of_nodes(Unchecked::StaleLeader, &affected, healthy));
             }
         }
-        self.needs_slow_repair(healthy).then_some(Unchecked::SlowRepair)
+        let unrepaired = self.slowly_repaired_nodes(healthy);
+        risks.extend(self.risks_of_nodes(Unchecked::SlowRepair, &unrepaired, healthy));
+        risks
+    }
+
+    /// The risk that a large request, or the copies that its retries have left, fill a link of limited bandwidth.
+    fn overload_risk(&self) -> Option<StallRisk> {
+        self.links.conditions.bandwidth?;
+        let operations = self.clients.iter().flat_map(|client| &client.view.operations);
+        let mut pending = operations.filter(|operation| operation.completion.is_none());
+        let has_large_request = pending.any(|pending| {
+            postcard::to_allocvec(&*pending.operation).is_ok_and(|bytes| bytes.len() as u64 > BACKLOG_BYTES)
+        });
+        let scope = if has_large_request {
+            StallScope::Cluster
+        } else if self.links.has_any_backlog(self.now) {
+            StallScope::Queue
+        } else {
+            return None;
+        };
+        Some(StallRisk { reason: Unchecked::Bandwidth, scope })
+    }
+
+    /// The risks if `reason` delays the `affected` nodes: to them, to their clients, and to a quorum that needs them.
+    fn risks_of_nodes(&self, reason: Unchecked, affected: &[NodeId], healthy: &[&SimNode<P>]) -> Vec<StallRisk> {
+        let mut scopes: Vec<_> = affected.iter().copied().map(StallScope::Node).collect();
+        let mut operations = self.clients.iter().flat_map(|client| &client.view.operations);
+        if operations.any(|operation| operation.completion.is_none() && affected.contains(&operation.to)) {
+            scopes.push(StallScope::Clients);
+        }
+        let mut unaffected = healthy.to_vec();
+        unaffected.retain(|node| !affected.contains(&node.id));
+        if !self.has_quorum(&unaffected) {
+            scopes.push(StallScope::Commits);
+        }
+        scopes.into_iter().map(|scope| StallRisk { reason, scope }).collect()
     }
 
     fn is_removed(&self, node: &SimNode<P>, healthy: &[&SimNode<P>]) -> bool {
@@ -84,21 +121,22 @@ impl<P: SimProtocol> World<P> {
             && self.all_settings().any(|settings| !settings.raft.config.check_quorum)
     }
 
-    /// Whether a Raft leader without conflict hints may have to step far back for a member of `healthy`.
-    fn needs_slow_repair(&self, healthy: &[&SimNode<P>]) -> bool {
+    /// The members of `healthy` for which a Raft leader without conflict hints may have to step far back.
+    fn slowly_repaired_nodes(&self, healthy: &[&SimNode<P>]) -> Vec<NodeId> {
         if self.all_settings().all(|settings| settings.raft.config.conflict_hints) {
-            return false;
+            return Vec::new();
         }
         let members = healthy.iter().filter(|node| self.members.contains(node.id));
-        let logs: Vec<_> = members.filter_map(|node| Some((node.protocol()?.log(), node.commit))).collect();
-        let Some((best, _)) = logs.iter().max_by_key(|(log, _)| (log.last_term(), log.last_index())) else {
-            return false;
+        let mut logs: Vec<_> = members.filter_map(|node| Some((node.protocol()?.log(), node))).collect();
+        let Some(&(best, _)) = logs.iter().max_by_key(|(log, _)| (log.last_term(), log.last_index())) else {
+            return Vec::new();
         };
-        logs.iter().any(|(log, commit)| {
+        logs.retain(|(log, node)| {
             let is_prefix = best.term_at(log.last_index()) == Some(log.last_term());
-            let matching = if is_prefix { log.last_index() } else { *commit };
+            let matching = if is_prefix { log.last_index() } else { node.commit };
             best.last_index().0.saturating_sub(matching.0) > MAX_REPAIR_STEPS
-        })
+        });
+        logs.iter().map(|(_, node)| node.id).collect()
     }
 
     /// Whether a leader that has a quorum of its own lacks a timely link to `node`. No protocol replaces such a leader,
@@ -193,7 +231,9 @@ impl<P: SimProtocol> World<P> {
     fn is_timely(&self, latency: TimeDelta, node: &SimNode<P>) -> bool {
         let protocol = self.setup.protocol;
         let (_, apply_latency) = self.setup.machine.apply_latency.unwrap_or_default();
-        let hop_us = latency.0.saturating_add(node.disk.latency.1.max(apply_latency).0);
+        // An urgent message waits for a link until the link has a backlog.
+        let queue_delay = self.links.conditions.transmission_time(BACKLOG_BYTES);
+        let hop_us = (latency.0 + queue_delay.0).saturating_add(node.disk.latency.1.max(apply_latency).0);
         let hops = if protocol.is_bft() { VIEW_HOPS } else { ELECTION_HOPS };
         hop_us.saturating_mul(hops) <= self.setup.settings.for_protocol(protocol).longest_timeout().0
     }

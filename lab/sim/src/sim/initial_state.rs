@@ -187,7 +187,7 @@ impl<P: SimProtocol> World<P> {
 
     /// Passes the initial state to the checkers, which assume that it is valid.
     pub(super) fn watch_initial_state(&mut self, cause: RecordId) {
-        if !self.is_checking || !has_initial_state(&self.setup.node_overrides) {
+        if !has_initial_state(&self.setup.node_overrides) {
             return;
         }
         for index in 0..self.nodes.len() {

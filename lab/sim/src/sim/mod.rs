@@ -169,12 +169,6 @@ impl Simulation {
         self.world.set_recording_level(level);
     }
 
-    /// Enables (the default) or disables the checkers. Call this before the first step, because the checkers must see
-    /// every event.
-    pub fn set_checking(&mut self, is_enabled: bool) {
-        self.world.is_checking = is_enabled;
-    }
-
     /// Returns the current global virtual time.
     #[must_use]
     pub fn now(&self) -> Time {

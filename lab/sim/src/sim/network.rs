@@ -1,8 +1,11 @@
 //! The simulated network.
 //!
 //! Links are directed, including those of clients. The network can drop, duplicate and reorder messages. Each message
-//! in flight has a slot. The slot's stamp lets the simulator ignore events for a message that is gone. If the bandwidth
-//! is limited, each link between two nodes transmits one message at a time, and the others wait in its queue.
+//! in flight has a slot. The slot's stamp lets the simulator ignore events for a message that is gone.
+//!
+//! If the bandwidth is limited, a link between two nodes behaves like a native node's connections. It transmits one
+//! message at a time and delivers them in order, but urgent messages bypass a backlog
+//! ([`Priority`](quorumscope_core::protocol::Priority)).
 
 use std::collections::BTreeSet;
 use std::num::NonZeroU32;
@@ -10,14 +13,11 @@ use std::sync::Arc;
 
 use litemap::LiteMap;
 use quorumscope_core::entry::Proposal;
-use quorumscope_core::protocol::{Outcome, ReadRequest};
+use quorumscope_core::protocol::{BACKLOG_BYTES, LINK_QUEUE_BYTES, Outcome, ReadRequest};
 use quorumscope_core::record::{ClientOperation, Endpoint};
 use quorumscope_core::replica::Bundle;
 use quorumscope_core::rng::Rng;
 use quorumscope_core::types::{NodeId, RecordId, RequestNumber, Time, TimeDelta};
-
-/// The longest wait in a link's queue. A link drops further messages, as a node with a full send buffer does.
-const MAX_QUEUE_DELAY: TimeDelta = TimeDelta::from_secs(2);
 
 /// The network's latency, bandwidth, loss and duplication.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -134,12 +134,23 @@ pub(crate) struct Links<M> {
     cut_filter: u64,
     /// The nodes that send every client response twice.
     pub(crate) respond_twice: Vec<Endpoint>,
-    /// When each directed link will have transmitted its queue. Empty if the bandwidth is unlimited.
-    busy_until: LiteMap<(Endpoint, Endpoint), Time>,
+    /// The queue of each directed link. Empty if the bandwidth is unlimited.
+    queues: LiteMap<(Endpoint, Endpoint), LinkQueue>,
     rng: Rng,
     slots: Vec<Option<Box<Flight<M>>>>,
     free_slots: Vec<u32>,
     last_number: u64,
+}
+
+/// The schedule of a link with limited bandwidth.
+#[derive(Clone, Copy, Debug, Default)]
+struct LinkQueue {
+    /// When the link will have transmitted all messages.
+    busy_until: Time,
+    /// When the link will have transmitted the urgent messages that bypass the others.
+    bypass_until: Time,
+    /// The arrival of the last message in the queue.
+    last_arrival: Time,
 }
 
 /// The network's decision about a departing message.
@@ -162,7 +173,7 @@ impl<M: Clone> Links<M> {
             cut_filter: 0,
             rng,
             respond_twice: Vec::new(),
-            busy_until: LiteMap::new(),
+            queues: LiteMap::new(),
             slots: Vec::new(),
             free_slots: Vec::new(),
             last_number: 0,
@@ -198,16 +209,60 @@ impl<M: Clone> Links<M> {
         Delivery::Arrives { latency, duplicate_latency }
     }
 
-    /// Queues a message of this size. Returns the time until the link has transmitted it, or `None` if the queue is
-    /// full.
-    pub(crate) fn enqueue(&mut self, now: Time, link: (Endpoint, Endpoint), bytes: u64) -> Option<TimeDelta> {
-        let start = self.busy_until.get(&link).map_or(now, |busy| now.max(*busy));
-        if start - now > MAX_QUEUE_DELAY {
+    /// Whether urgent messages bypass the queue of `link` now.
+    pub(crate) fn has_backlog(&self, now: Time, link: (Endpoint, Endpoint)) -> bool {
+        let Some(queue) = self.queues.get(&link) else { return false };
+        queue.busy_until > now + self.conditions.transmission_time(BACKLOG_BYTES)
+    }
+
+    pub(crate) fn has_any_backlog(&self, now: Time) -> bool {
+        self.queues.iter().any(|(link, _)| self.has_backlog(now, *link))
+    }
+
+    /// Queues a message of this size on a link with limited bandwidth. Returns the time of its arrival, or `None` if
+    /// the queue is full.
+    pub(crate) fn enqueue(
+        &mut self,
+        now: Time,
+        link: (Endpoint, Endpoint),
+        bytes: u64,
+        is_urgent: bool,
+        latency: TimeDelta,
+    ) -> Option<Time> {
+        let bypasses = is_urgent && self.has_backlog(now, link);
+        let mut queue = self.queues.get(&link).copied().unwrap_or_default();
+        let start = now.max(if bypasses { queue.bypass_until } else { queue.busy_until });
+        if start - now > self.conditions.transmission_time(LINK_QUEUE_BYTES) {
             return None;
         }
-        let end = start + self.conditions.transmission_time(bytes);
-        self.busy_until.insert(link, end);
-        Some(end - now)
+
+        // An urgent message uses bandwidth too. It delays only later messages, as the earlier ones are scheduled.
+        let duration = self.conditions.transmission_time(bytes);
+        queue.busy_until = queue.busy_until.max(now) + duration;
+        let mut arrival = start + duration + latency;
+        if bypasses {
+            queue.bypass_until = start + duration;
+        } else {
+            arrival = arrival.max(queue.last_arrival);
+            queue.last_arrival = arrival;
+        }
+        self.queues.insert(link, queue);
+        Some(arrival)
+    }
+
+    /// Empties the queues from and to `node`, whose connections have closed. Returns the slots of the messages that
+    /// were not transmitted yet.
+    pub(crate) fn clear_queues(&mut self, now: Time, node: Endpoint) -> Vec<u32> {
+        let mut slots = Vec::new();
+        for (slot, flight) in self.iter() {
+            let (_, max_latency) = self.latency(flight.from, flight.to);
+            let is_queued = self.queues.contains_key(&(flight.from, flight.to)) && flight.arrives > now + max_latency;
+            if is_queued && !flight.held && (flight.from == node || flight.to == node) {
+                slots.push(slot);
+            }
+        }
+        self.queues.retain(|(from, to), _| *from != node && *to != node);
+        slots
     }
 
     /// Samples the latency of a manually duplicated message.

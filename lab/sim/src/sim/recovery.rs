@@ -81,7 +81,7 @@ impl<P: SimProtocol> World<P> {
             backlog: self.longest_backlog(&healthy),
             changes,
             term: self.quorum_term(&healthy),
-            stall_risk: self.stall_risk(&healthy),
+            stall_risks: self.stall_risks(&healthy),
         })
     }
 

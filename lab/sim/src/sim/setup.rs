@@ -259,8 +259,19 @@ pub struct Workload {
 }
 
 impl Workload {
-    /// The maximum of `value_bytes` and `large_value_bytes` in a scenario. A run keeps all values in its history.
-    pub const MAX_VALUE_BYTES: u32 = 16 << 10;
+    /// The maximum of `value_bytes` and `large_value_bytes` in a scenario. It fits into an entry of the default limit.
+    pub const MAX_VALUE_BYTES: u32 = 1_000_000;
+
+    /// The longest value of which a workload may write any number.
+    pub const MAX_UNCOUNTED_VALUE_BYTES: u32 = 16 << 10;
+
+    /// With longer values, the limit on `operations` times their length. A run keeps all values in its history.
+    const MAX_TOTAL_BYTES: u64 = 64_000_000;
+
+    /// The length of the longest padded value, in bytes.
+    pub(crate) fn longest_value_bytes(&self) -> u64 {
+        self.value_bytes.max(self.large_value_bytes).into()
+    }
 
     /// Creates a workload of `operations` over `keys` keys. It reads through the log, uses the client's class and sets
     /// no TTL.
@@ -304,6 +315,9 @@ pub enum SetupError {
     /// A client with an endless workload closes its sessions.
     #[error("session_operations of {0} requires a number of operations")]
     EndlessSessionChurn(ClientId),
+    /// A client's large values would take too much memory.
+    #[error("{0} writes too much: with values over 16,384 bytes, operations × value_bytes may be at most 64,000,000")]
+    TooMuchData(ClientId),
     /// A node or client is listed twice.
     #[error("{0} is listed twice")]
     DuplicateId(String),
@@ -477,6 +491,11 @@ impl Setup {
             if let Some(workload) = client.workload {
                 if workload.endless && workload.session_operations > 0 {
                     return Err(SetupError::EndlessSessionChurn(client.id));
+                }
+                let value_bytes = workload.longest_value_bytes();
+                let total_bytes = u64::from(workload.operations) * value_bytes;
+                if value_bytes > Workload::MAX_UNCOUNTED_VALUE_BYTES.into() && total_bytes > Workload::MAX_TOTAL_BYTES {
+                    return Err(SetupError::TooMuchData(client.id));
                 }
                 check_range("think time", workload.think)?;
                 if let Some(ttl) = workload.ttl {

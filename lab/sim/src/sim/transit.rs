@@ -4,7 +4,7 @@ use std::hash::Hash;
 
 use quorumscope_core::edge;
 use quorumscope_core::machine::any::AnyMachine;
-use quorumscope_core::protocol::Input;
+use quorumscope_core::protocol::{Input, Priority};
 use quorumscope_core::record::{Body, DropReason, Endpoint, Role};
 use quorumscope_core::types::{NodeId, RecordId, Time, TimeDelta};
 
@@ -72,8 +72,9 @@ impl<P: SimProtocol> World<P> {
             Delivery::Cut => self.record_drop(id, number, DropReason::Cut, cause),
             Delivery::Lost => self.record_drop(id, number, DropReason::Loss, cause),
             Delivery::Arrives { latency, duplicate_latency } => {
-                let Some(queue_delay) = self.transmit_time((from, to), &packet) else {
-                    return self.record_drop(id, number, DropReason::Loss, cause);
+                let queue_delay = match self.queue_delay((from, to), &packet, latency) {
+                    Ok(queue_delay) => queue_delay,
+                    Err(reason) => return self.record_drop(id, number, reason, cause),
                 };
                 let arrives = self.now + queue_delay + delay + latency;
                 // Allocating first lets the compiler build the `Flight` in place.
@@ -104,14 +105,35 @@ impl<P: SimProtocol> World<P> {
         }
     }
 
-    /// Returns the time that a packet needs to get onto its link, or `None` if the link's queue is full.
-    fn transmit_time(&mut self, link: (Endpoint, Endpoint), packet: &Packet<P::Message>) -> Option<TimeDelta> {
-        match packet {
-            Packet::Peer(message) | Packet::Twin(message) if self.links.conditions.bandwidth.is_some() => {
-                let bytes = postcard::to_allocvec(message).map_or(0, |bytes| bytes.len() as u64);
-                self.links.enqueue(self.now, link, bytes)
-            }
-            _ => Some(TimeDelta(0)),
+    /// Returns the time that limited bandwidth adds to a packet's `latency`, or the reason why the link drops it.
+    fn queue_delay(
+        &mut self,
+        link: (Endpoint, Endpoint),
+        packet: &Packet<P::Message>,
+        latency: TimeDelta,
+    ) -> Result<TimeDelta, DropReason> {
+        let (Packet::Peer(message) | Packet::Twin(message)) = packet else { return Ok(TimeDelta(0)) };
+        if self.links.conditions.bandwidth.is_none() {
+            return Ok(TimeDelta(0));
+        }
+        // Without a connection nothing is queued, so the link is free when the node restarts.
+        let (_, to) = link;
+        if self.nodes.iter().any(|node| Endpoint::Node(node.id) == to && node.liveness == Liveness::Crashed) {
+            return Err(DropReason::ReceiverDown);
+        }
+        let bytes = postcard::to_allocvec(message).map_or(0, |bytes| bytes.len() as u64);
+        let is_urgent = matches!(P::priority(message), Priority::Urgent);
+        let arrival = self.links.enqueue(self.now, link, bytes, is_urgent, latency).ok_or(DropReason::Loss)?;
+        Ok(arrival - (self.now + latency))
+    }
+
+    /// Drops the messages that are queued on the links from and to a node that has crashed.
+    pub(super) fn close_connections(&mut self, node: NodeId, cause: RecordId) {
+        let node = Endpoint::Node(node);
+        for slot in self.links.clear_queues(self.now, node) {
+            let Some(flight) = self.links.take(slot) else { continue };
+            let reason = if flight.from == node { DropReason::SenderCrashed } else { DropReason::ReceiverDown };
+            self.record_drop(flight.id, flight.number, reason, cause);
         }
     }
 

@@ -32,7 +32,7 @@ impl<P: SimProtocol> World<P> {
         if write.truncate.is_none() && write.append.is_empty() {
             return;
         }
-        let Some(node) = checked_node(&self.nodes, index, self.is_checking) else { return };
+        let Some(node) = checked_node(&self.nodes, index) else { return };
         let Some(protocol) = node.protocol() else { return };
         let (role, term) = protocol.role_and_term();
         let log = protocol.log();
@@ -45,7 +45,7 @@ impl<P: SimProtocol> World<P> {
     /// Reports completed writes to the checkers. `from` is the lowest log index that may have changed on disk.
     pub(crate) fn watch_durable(&mut self, index: usize, from: Option<LogIndex>) {
         self.watch_hard_states(index);
-        let Some(node) = checked_node(&self.nodes, index, self.is_checking) else { return };
+        let Some(node) = checked_node(&self.nodes, index) else { return };
         let Some(from) = from else { return };
         self.checks.on_durable(self.now, node.id, StoredLog::from_image(&node.disk.image), from);
     }
@@ -53,7 +53,7 @@ impl<P: SimProtocol> World<P> {
     /// Reports every hard state that became durable, because a later write in the same sync may have replaced it.
     fn watch_hard_states(&mut self, index: usize) {
         let Some(node) = self.nodes.get_mut(index) else { return };
-        let is_checked_node = self.is_checking && node.adversary.is_none();
+        let is_checked_node = node.adversary.is_none();
         for hard in node.disk.synced.drain(..) {
             if is_checked_node {
                 self.checks.on_hard_state_durable(self.now, node.id, &hard.into());
@@ -63,7 +63,7 @@ impl<P: SimProtocol> World<P> {
 
     /// Reports a node's initial disk to the checkers. Its entries count as appended in term 0, so they commit nothing.
     pub(crate) fn watch_initial_disk(&mut self, index: usize) {
-        let Some(node) = checked_node(&self.nodes, index, self.is_checking) else { return };
+        let Some(node) = checked_node(&self.nodes, index) else { return };
         let Some(protocol) = node.protocol() else { return };
         let image = &node.disk.image;
         let state = AfterStep {
@@ -80,14 +80,14 @@ impl<P: SimProtocol> World<P> {
 
     /// Reports an applied entry to the checkers.
     pub(crate) fn watch_applied(&mut self, index: usize, entry: &Arc<Entry>) {
-        if let Some(node) = checked_node(&self.nodes, index, self.is_checking) {
+        if let Some(node) = checked_node(&self.nodes, index) {
             self.checks.on_applied(self.now, node.id, entry);
         }
     }
 
     /// Compares a node's state with that of other nodes after it took or installed a snapshot.
     pub(crate) fn watch_state(&mut self, index: usize, through: LogIndex, state: Digest) {
-        let Some(node) = checked_node(&self.nodes, index, self.is_checking) else { return };
+        let Some(node) = checked_node(&self.nodes, index) else { return };
         let has_full_state = node.machine().subscription().is_none();
         if has_full_state {
             self.checks.on_snapshot_state(self.now, node.id, through, state);
@@ -96,7 +96,7 @@ impl<P: SimProtocol> World<P> {
 
     /// Checks an edge node's state after it applied entries or restored a snapshot.
     pub(crate) fn watch_edge(&mut self, index: usize) {
-        let Some(node) = checked_node(&self.nodes, index, self.is_checking) else { return };
+        let Some(node) = checked_node(&self.nodes, index) else { return };
         if node.machine().subscription().is_some() {
             let new_machine = || P::machine(&self.config, self.setup.machine);
             self.checks.on_edge_state(self.now, node.id, node.applied(), node.machine(), &new_machine);
@@ -116,7 +116,7 @@ impl<P: SimProtocol> World<P> {
         let Some(protocol) = node.executor.as_ref().map(|executor| executor.protocol()) else { return };
         let (role, term) = protocol.role_and_term();
         let commit = protocol.commit();
-        let is_checked_node = self.is_checking && node.adversary.is_none();
+        let is_checked_node = node.adversary.is_none();
 
         if role != node.role || term != node.term {
             // A leader that steps down without a term change counts as having lost its quorum.
@@ -171,7 +171,7 @@ impl<P: SimProtocol> World<P> {
 
     /// Checks the protocol's own invariants until the run's first violation, after which they need not hold.
     pub(super) fn watch_invariants(&mut self, index: usize, cause: RecordId) {
-        let Some(protocol) = checked_node(&self.nodes, index, self.is_checking).and_then(SimNode::protocol) else {
+        let Some(protocol) = checked_node(&self.nodes, index).and_then(SimNode::protocol) else {
             return;
         };
         if self.violations.is_empty()
@@ -202,8 +202,7 @@ impl<P: SimProtocol> World<P> {
 
     /// Checks that each of the node's queues and caches is within its limit. Reports only the first violation of a run.
     pub(crate) fn watch_buffers(&mut self, index: usize, cause: RecordId) {
-        let Some(executor) = checked_node(&self.nodes, index, self.is_checking).and_then(SimNode::running_executor)
-        else {
+        let Some(executor) = checked_node(&self.nodes, index).and_then(SimNode::running_executor) else {
             return;
         };
         let mut usage = Vec::new();
@@ -227,14 +226,14 @@ impl<P: SimProtocol> World<P> {
     /// Reports a node's disk contents after a crash to the checkers.
     pub(crate) fn watch_crashed(&mut self, index: usize) {
         self.watch_hard_states(index);
-        if let Some(node) = checked_node(&self.nodes, index, self.is_checking) {
+        if let Some(node) = checked_node(&self.nodes, index) {
             self.checks.on_crash(self.now, node.id, StoredLog::from_image(&node.disk.image));
         }
     }
 
     /// Reports the loss of a node's disk to the checkers.
     pub(crate) fn watch_disk_lost(&mut self, index: usize) {
-        if let Some(node) = checked_node(&self.nodes, index, self.is_checking) {
+        if let Some(node) = checked_node(&self.nodes, index) {
             self.checks.on_disk_lost(node.id);
         }
     }
@@ -242,7 +241,7 @@ impl<P: SimProtocol> World<P> {
     /// Records the commits and violations that the checkers found since the last step.
     #[inline]
     pub(crate) fn watch_findings(&mut self, cause: RecordId) {
-        if self.is_checking && self.checks.has_updates() {
+        if self.checks.has_updates() {
             self.take_findings(cause);
         }
     }
@@ -267,9 +266,7 @@ impl<P: SimProtocol> World<P> {
 
     /// Reports a client's request to the checkers. Only the client itself can issue it.
     pub(crate) fn watch_request(&mut self, proposal: &Proposal) {
-        if self.is_checking {
-            self.checks.on_request(proposal);
-        }
+        self.checks.on_request(proposal);
     }
 
     /// Records that a client learned that its entry was applied.
@@ -318,9 +315,6 @@ impl<P: SimProtocol> World<P> {
 
     /// Records an early acknowledgement. The operation stays pending for the linearizability check.
     pub(crate) fn watch_early_response(&mut self, name: RequestKey, index: LogIndex, term: Term, cause: RecordId) {
-        if !self.is_checking {
-            return;
-        }
         if let Some(outcome) = self.early_acks.record_ack(name, index, term, &*self.checks) {
             self.record_early_outcome(outcome, cause);
         }
@@ -368,7 +362,7 @@ impl<P: SimProtocol> World<P> {
     }
 }
 
-/// The node, if checking is on and the node is honest.
-fn checked_node<P: SimProtocol>(nodes: &[SimNode<P>], index: usize, is_checking: bool) -> Option<&SimNode<P>> {
-    nodes.get(index).filter(|node| is_checking && node.adversary.is_none())
+/// The node, if it is honest.
+fn checked_node<P: SimProtocol>(nodes: &[SimNode<P>], index: usize) -> Option<&SimNode<P>> {
+    nodes.get(index).filter(|node| node.adversary.is_none())
 }

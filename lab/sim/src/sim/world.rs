@@ -190,8 +190,6 @@ pub(crate) struct World<P: SimProtocol> {
     pub(crate) history: History,
     /// Tracks requests that were acknowledged before a quorum had them.
     pub(crate) early_acks: EarlyAcks,
-    /// Whether the checkers are on.
-    pub(crate) is_checking: bool,
     pub(crate) checks: Box<dyn Checks>,
     pub(crate) time_bound: TimeBound,
     pub(crate) progress: ProgressWatch,
@@ -292,7 +290,6 @@ where
             decided: Arc::default(),
             history: History::with_names(names),
             early_acks: EarlyAcks::default(),
-            is_checking: true,
             checks,
             time_bound: TimeBound::new(nodes.len(), P::stamp_tolerance(&config)),
             progress: ProgressWatch::new(&setup),

@@ -77,6 +77,7 @@ fn sample_messages() -> Vec<Message> {
         Message::RequestVoteReply(reply),
         Message::AppendEntries(append),
         Message::InstallSnapshot(Box::new(InstallSnapshot {
+            checksum: None,
             term: Term(2),
             meta: snapshot_meta(),
             total: 9,

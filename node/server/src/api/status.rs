@@ -53,6 +53,8 @@ struct NodeInfo {
 struct DataLoss {
     node: NodeName,
     detail: String,
+    /// Whether a peer has repaired the node's log, so that it votes again.
+    repaired: bool,
 }
 
 /// The status of a federation node that is not a voter and therefore has no replica.
@@ -154,8 +156,14 @@ fn status_response(config: &NodeConfig, peers: &Peers, readings: &[ReplicaReadin
     for reading in readings {
         for finding in losses::findings(&context, reading) {
             let group = reading.group.as_ref().map(|group| format!("{group}: ")).unwrap_or_default();
-            let entry = DataLoss { node: NodeName(finding.node), detail: group + &finding.detail };
-            lost.entry(finding.node).or_insert(entry);
+            let entry = DataLoss {
+                node: NodeName(finding.node),
+                detail: group + &finding.detail,
+                repaired: finding.is_repaired,
+            };
+            if lost.get(&finding.node).is_none_or(|known: &DataLoss| known.repaired && !entry.repaired) {
+                lost.insert(finding.node, entry);
+            }
         }
     }
 

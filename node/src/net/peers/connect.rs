@@ -16,9 +16,9 @@ use tokio_rustls::rustls::{self, ConnectionCommon};
 use tokio_tungstenite::tungstenite::{self, Message};
 use tokio_tungstenite::{accept_async_with_config, client_async_with_config};
 
-use super::Shared;
 use super::hello::{EXPORTER_LABEL, Hello, HelloRejection, TlsSession};
 use super::link::{self, PeerLink, Socket};
+use super::{Lane, Shared};
 use crate::setup::tls::{self, ServerName, TlsAcceptor, TlsConnector};
 
 /// Maximum number of concurrent inbound handshakes. A new one evicts the oldest, so idle
@@ -100,14 +100,15 @@ pub(super) async fn accept_loop(shared: Arc<Shared>, listener: TcpListener) {
     }
 }
 
-pub(super) async fn dial_loop(shared: Arc<Shared>, node: NodeId, address: String) {
-    let redial = shared.table().redial_signal(node);
+pub(super) async fn dial_loop(shared: Arc<Shared>, node: NodeId, address: String, lane: Lane) {
+    let redial = shared.table().redial_signal(node, lane);
     let server_name = tls::node_name(node, shared.hello.cluster);
     let mut backoff = MIN_BACKOFF;
     loop {
         let attempt = async {
             let stream = timeout(CONNECT_TIMEOUT, TcpStream::connect(&address)).await.ok()?.ok()?;
-            handshake(&shared, open_outbound(&shared.connector, stream, &server_name), Some(node), &address).await
+            let open = open_outbound(&shared.connector, stream, &server_name);
+            handshake(&shared, open, Some((node, lane)), &address).await
         };
         // An attempt can hang on a host that was down. Meanwhile, traffic uses the link that the peer dials.
         if let Some((socket, hello)) = attempt.await {
@@ -156,17 +157,19 @@ fn tls_session<Side>(tls: &ConnectionCommon<Side>) -> Result<TlsSession, Handsha
     Ok(TlsSession { nonce, certificate: certificate.clone().into_owned() })
 }
 
-/// Runs the handshake with a timeout and records any rejection.
+/// Runs the handshake with a timeout and records any rejection. `dialled` is `None` for an inbound connection.
 async fn handshake(
     shared: &Shared,
     open: impl Future<Output = Result<(Socket, TlsSession), HandshakeError>>,
-    dialled_node: Option<NodeId>,
+    dialled: Option<(NodeId, Lane)>,
     address: &str,
 ) -> Option<(Socket, Hello)> {
+    let (dialled_node, dialled_lane) = dialled.unzip();
     let attempt = async {
         let (mut socket, session) = open.await?;
-        let hello = exchange_hellos(shared, &mut socket, &session, dialled_node).await?;
-        Ok((socket, hello))
+        let hello =
+            exchange_hellos(shared, &mut socket, &session, dialled_node, dialled_lane.unwrap_or_default()).await?;
+        Ok((socket, Hello { lane: dialled_lane.unwrap_or(hello.lane), ..hello }))
     };
     match timeout(HANDSHAKE_TIMEOUT, attempt).await.ok()? {
         Ok(connection) => return Some(connection),
@@ -183,13 +186,17 @@ async fn exchange_hellos(
     socket: &mut Socket,
     session: &TlsSession,
     dialled_node: Option<NodeId>,
+    lane: Lane,
 ) -> Result<Hello, HandshakeError> {
-    let local_hello = &Hello { clock: Some(shared.clock.reading()), ..shared.hello.clone() };
+    let local_hello = &Hello { clock: Some(shared.clock.reading()), lane, ..shared.hello.clone() };
     let signed_hello = exchange(socket, local_hello.sign(shared.config.key(), &session.nonce)).await?;
     let verified_hello = Hello::verify(&signed_hello, session, local_hello.cluster);
     let node = verified_hello.as_ref().ok().map(|(hello, _)| hello.node);
     let checked_hello =
         verified_hello.and_then(|(hello, key)| check_hello(shared, &hello, key, dialled_node).map(|()| hello));
+    if let Ok(hello) = &checked_hello {
+        shared.wait_for_record(hello.node).await;
+    }
 
     // Both sides read before closing. Closing with unread data resets the connection, which would lose the verdict.
     let verdict = serde_json::to_vec(&checked_hello.as_ref().err()).expect("numbers and text always serialize");
@@ -202,6 +209,10 @@ async fn exchange_hellos(
     let peer_verdict = serde_json::from_slice::<Option<HelloRejection>>(&response?);
     match peer_verdict.unwrap_or(Some(HelloRejection::Unknown)) {
         Some(rejection) => {
+            // Only an accepted peer gets here. One that has lost data itself may remember a store that was never ours.
+            if let HelloRejection::Loss(loss) = &rejection {
+                shared.on_loss_report(hello.node, loss.clone());
+            }
             Err(HandshakeError::Rejected(node, format!("{} rejects {}: {rejection}", hello.node, local_hello.node)))
         }
         None => {
@@ -226,7 +237,9 @@ fn check_hello(
         }
     }
     let version = shared.hello.negotiate(hello)?;
-    shared.table().admit(hello, version)
+    let verdict = shared.table().admit(hello, version);
+    shared.records_changed.notify_one();
+    verdict.map_err(HelloRejection::Loss)
 }
 
 pub(super) async fn exchange(socket: &mut Socket, message: Vec<u8>) -> Result<Bytes, HandshakeError> {
@@ -250,12 +263,17 @@ fn is_remote(shared: &Shared, peer: &Hello) -> bool {
 
 async fn serve_link(shared: Arc<Shared>, socket: Socket, hello: Hello, is_outbound: bool) {
     let delay = if is_remote(&shared, &hello) { shared.config.emulated_latency() } else { None };
-    let link = Arc::new(PeerLink::new(delay));
+    let queue_delay = match hello.lane {
+        // A heartbeat and its response may each wait this long, and a window can overshoot it.
+        Lane::Main => Some(shared.config.min_election_timeout() / 4),
+        Lane::Express => None,
+    };
+    let link = Arc::new(PeerLink::new(delay, queue_delay));
     if let Some(reading) = hello.clock {
         shared.clock.on_reading(hello.node, reading);
     }
     if shared.table().attach(&hello, is_outbound, &link) {
         let reason = link.run(socket, hello.node, &shared.inbox, &shared.clock).await;
-        shared.table().detach(hello.node, &link, &reason);
+        shared.table().detach(hello.node, hello.lane, &link, &reason);
     }
 }

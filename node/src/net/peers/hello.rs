@@ -15,10 +15,13 @@ use quorumscope_core::wire;
 use serde::{Deserialize, Serialize};
 use tokio_rustls::rustls::pki_types::CertificateDer;
 
+use super::Lane;
 use crate::os::entropy::EntropyError;
 use crate::setup::config::{self, InitialRole, ReplicaConfig};
 use crate::setup::secret::{self, SecretKey};
 use crate::setup::tls;
+use crate::storage::loss::Loss;
+use crate::storage::peer_records::{Repair, Start};
 
 /// Domain separation prefix. The same key also signs TLS handshakes and protocol statements, which never start with it.
 const DOMAIN: &[u8] = b"quorumscope hello\0";
@@ -37,7 +40,13 @@ pub(super) struct Hello {
     pub configuration: Hash256,
     /// The oldest and newest wire versions that the node supports.
     pub versions: (u8, u8),
+    /// The ID of the node's store. `None` during a repair.
+    pub store: Option<u32>,
     pub incarnation: Incarnation,
+    pub last_repair: Option<Repair>,
+    /// The latest starts of the store, oldest first.
+    #[serde(default)]
+    pub starts: Vec<Start>,
     /// A random ID generated at startup. Distinguishes two processes that claim the same incarnation.
     pub process: u64,
     pub max_format: u8,
@@ -45,6 +54,9 @@ pub(super) struct Hello {
     pub zone: Option<String>,
     /// The sender's clock reading. `None` until the hello is sent.
     pub clock: Option<ClockReading>,
+    /// The purpose of the link. The side that has dialled decides it.
+    #[serde(default)]
+    pub lane: Lane,
 }
 
 /// Values obtained from the TLS session.
@@ -54,7 +66,7 @@ pub(super) struct TlsSession {
 }
 
 /// The reason for rejecting a hello. The message describes the rejected node, and both sides log it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum HelloRejection {
     #[error("its hello is malformed; run Quorumscope on both ends")]
@@ -76,12 +88,8 @@ pub(super) enum HelloRejection {
          node as joining"
     )]
     OtherConfiguration,
-    #[error(
-        "its incarnation {has} is below {seen}, so its data directory is old or was wiped; replace it with a new node"
-    )]
-    OldIncarnation { has: Incarnation, seen: Incarnation },
-    #[error("another process claimed its incarnation {0}, so its data directory is a copy; replace it with a new node")]
-    ClaimedTwice(Incarnation),
+    #[error("{}; {}", .0, remedy_for(.0))]
+    Loss(Loss),
     #[error("the reason is unknown to this release; read the log of the rejecting node")]
     Unknown,
 }
@@ -111,12 +119,16 @@ impl Hello {
             cluster: config.cluster.id,
             configuration: digest.finish(),
             versions: (wire::VERSION, wire::VERSION),
+            store: None,
             incarnation,
+            last_repair: None,
+            starts: Vec::new(),
             process: crate::os::entropy::random_seed()?,
             max_format: config.offered_format(),
             api: config.cluster.member(config.node.id).and_then(|member| member.api.clone()),
             zone: member.and_then(|member| member.zone.clone()),
             clock: None,
+            lane: Lane::Main,
         })
     }
 
@@ -168,6 +180,15 @@ impl Hello {
             Err(HelloRejection::OtherConfiguration)
         } else {
             Ok(version)
+        }
+    }
+}
+
+fn remedy_for(loss: &Loss) -> &'static str {
+    match loss {
+        Loss::Entries(_) => "a Raft node repairs its log from a peer, and any other must be replaced under a new id",
+        Loss::OtherStore | Loss::OldIncarnation { .. } | Loss::ClaimedTwice(_) => {
+            "replace it with a node under a new id"
         }
     }
 }

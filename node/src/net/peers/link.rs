@@ -3,22 +3,28 @@
 //! One task runs the reader, the writer and the keepalive check. They make progress independently, so two nodes that
 //! both send heavily cannot deadlock. If the owner stops receiving, TCP applies backpressure and the sender drops
 //! payloads once its queue is full.
+//!
+//! The kernel and the network hide a slow link's backlog in their buffers. To measure it, each ping states how many
+//! bytes were written before it, and the pong confirms that the peer has received them. A [`Window`] limits the
+//! unconfirmed bytes, so a large payload is sent as a fragmented message (RFC 6455 §5.4).
 
 use std::collections::VecDeque;
 use std::convert::Infallible;
 use std::io;
-use std::pin::Pin;
-use std::sync::atomic::AtomicBool;
+use std::pin::{Pin, pin};
 use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::stream::{SplitSink, SplitStream};
-use futures_util::{SinkExt as _, StreamExt as _};
+use futures_util::{FutureExt as _, SinkExt as _, StreamExt as _};
 use quorumscope_core::clocks;
+use quorumscope_core::protocol::{BACKLOG_BYTES, LINK_QUEUE_BYTES};
 use quorumscope_core::types::NodeId;
+use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncRead, BufReader, Join, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
@@ -27,18 +33,24 @@ use tokio::time::{Instant, sleep, sleep_until};
 use tokio_rustls::TlsStream;
 use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::protocol::WebSocketConfig;
+use tokio_tungstenite::tungstenite::protocol::frame::Frame;
+use tokio_tungstenite::tungstenite::protocol::frame::coding::{Data, OpCode};
 use tokio_tungstenite::tungstenite::{Error, Message};
 
 use super::clocks::SharedClock;
+use super::window::Window;
 use super::{INBOX_PAYLOADS, MAX_PAYLOAD_BYTES, lock};
 
 /// Capacity of a link's send queue. With the per-entry overhead, it fits three payloads of the maximum size.
-pub(super) const QUEUE_BYTES: usize = 4 * MAX_PAYLOAD_BYTES;
+pub(super) const QUEUE_BYTES: usize = LINK_QUEUE_BYTES as usize;
 
 /// Overhead charged per queued payload, which bounds the number of small payloads.
 const ENTRY_OVERHEAD_BYTES: usize = 64;
 
 const PING_INTERVAL: Duration = Duration::from_micros(clocks::PING_INTERVAL.0);
+
+/// The shortest time between two pings that measure the backlog, which bounds their cost on a fast link.
+const MIN_CONFIRMATION_INTERVAL: Duration = Duration::from_millis(10);
 
 /// A link is dead after this many ping intervals without data. A local process pause counts as one interval.
 const MAX_SILENT_INTERVALS: u32 = 5;
@@ -57,16 +69,31 @@ pub(super) struct ActivityReader {
 }
 
 /// The send queue and control signals of a connection.
-#[derive(Default)]
 pub(super) struct PeerLink {
     /// Emulated latency.
     pub delay: Option<Duration>,
+    opened_at: Instant,
+    /// `None` on a link that carries no bulk data.
+    window: Option<Mutex<Window>>,
     queue: Mutex<Queue>,
     work_available: Notify,
     close_requested: Notify,
     is_ping_due: AtomicBool,
-    /// Set while delivering to the owner's inbox. If the inbox is full, silence is not the peer's fault.
+    /// Set while a payload waits for the owner's inbox. Silence is then not the peer's fault.
     is_delivering: AtomicBool,
+    /// The total size of all payloads that were queued.
+    pushed_bytes: AtomicU64,
+    /// The total size of the payloads that the peer is known to have received.
+    confirmed_bytes: AtomicU64,
+}
+
+/// The start of a ping's payload, which the pong repeats. A clock reading may follow it.
+#[derive(Default, Serialize, Deserialize)]
+pub(super) struct PingHeader {
+    /// The total size of the payloads that were written before the ping.
+    written_bytes: u64,
+    /// The time since the link opened.
+    sent_at: Duration,
 }
 
 #[derive(Default)]
@@ -117,8 +144,21 @@ pub(super) fn websocket_config() -> WebSocketConfig {
 }
 
 impl PeerLink {
-    pub(super) fn new(delay: Option<Duration>) -> Self {
-        Self { delay, ..Self::default() }
+    /// `queue_delay` is the target of the link's [`Window`]. Without it, only TCP limits the bytes in flight.
+    pub(super) fn new(delay: Option<Duration>, queue_delay: Option<Duration>) -> Self {
+        let opened_at = Instant::now();
+        Self {
+            delay,
+            opened_at,
+            window: queue_delay.map(|queue_delay| Mutex::new(Window::new(queue_delay, opened_at))),
+            queue: Mutex::default(),
+            work_available: Notify::new(),
+            close_requested: Notify::new(),
+            is_ping_due: AtomicBool::new(false),
+            is_delivering: AtomicBool::new(false),
+            pushed_bytes: AtomicU64::new(0),
+            confirmed_bytes: AtomicU64::new(0),
+        }
     }
 
     /// Queues a payload. Returns `false` if it is too large or the queue is full.
@@ -129,12 +169,18 @@ impl PeerLink {
             return false;
         }
         queue.bytes = bytes;
+        self.pushed_bytes.fetch_add(payload.len() as u64, Relaxed);
         let due = self.delay.map(|delay| Instant::now() + delay);
         queue.payloads.push_back(QueuedPayload { due, payload });
         if queue.payloads.len() == 1 {
             self.work_available.notify_one();
         }
         true
+    }
+
+    /// Whether a new payload may have to wait for more than [`BACKLOG_BYTES`].
+    pub(super) fn has_backlog(&self) -> bool {
+        self.pushed_bytes.load(Relaxed).saturating_sub(self.confirmed_bytes.load(Relaxed)) > BACKLOG_BYTES
     }
 
     pub(super) fn ping(&self) {
@@ -167,21 +213,76 @@ impl PeerLink {
     }
 
     async fn write_loop(&self, mut sink: SplitSink<Socket, Message>, clock: &SharedClock) -> Result<Infallible, Error> {
+        let mut written_bytes = 0_u64;
+        let mut pinged_bytes = 0;
+        let mut pinged_at = Instant::now();
+        // The part of a payload that has not been written yet.
+        let mut rest: Option<Bytes> = None;
         loop {
+            let now = Instant::now();
+            let limit_bytes = match &self.window {
+                // No pong can be read while the inbox is full, and the owner may be waiting for this link.
+                Some(window) if !self.is_delivering.load(Relaxed) => lock(window).limit_bytes(now),
+                Some(_) | None => u64::MAX,
+            };
+            // One half of the window keeps the link busy while the other is confirmed.
+            let fragment_bytes = limit_bytes / 2;
             let next_due = loop {
                 if self.is_ping_due.swap(false, Relaxed) {
-                    sink.feed(Message::Ping(clock.ping_payload().into())).await?;
+                    sink.feed(self.ping_message(written_bytes, &clock.ping_payload())).await?;
                 }
-                match self.pop_due() {
-                    Ok(payload) => sink.feed(Message::Binary(payload)).await?,
-                    Err(next_due) => break next_due,
+                if written_bytes - pinged_bytes >= fragment_bytes {
+                    pinged_bytes = written_bytes;
+                    pinged_at = now;
+                    sink.feed(self.ping_message(written_bytes, &[])).await?;
                 }
+                if written_bytes.saturating_sub(self.confirmed_bytes.load(Relaxed)) >= limit_bytes {
+                    break None;
+                }
+
+                let (kind, mut payload) = match rest.take() {
+                    Some(rest) => (Data::Continue, rest),
+                    None => match self.pop_due() {
+                        Ok(payload) => (Data::Binary, payload),
+                        Err(next_due) => break next_due,
+                    },
+                };
+                if payload.len() as u64 > fragment_bytes {
+                    rest = Some(payload.split_off(fragment_bytes as usize));
+                }
+                written_bytes += payload.len() as u64;
+                sink.feed(Message::Frame(Frame::message(payload, OpCode::Data(kind), rest.is_none()))).await?;
             };
+            // Asking at half of the limit keeps a link with little traffic from ever appearing to have a backlog.
+            if written_bytes - pinged_bytes > BACKLOG_BYTES / 2 && now - pinged_at >= MIN_CONFIRMATION_INTERVAL {
+                pinged_bytes = written_bytes;
+                pinged_at = now;
+                sink.feed(self.ping_message(written_bytes, &[])).await?;
+            }
             sink.flush().await?;
             match next_due {
                 Some(due) => sleep_until(due).await,
                 None => self.work_available.notified().await,
             }
+        }
+    }
+
+    fn ping_message(&self, written_bytes: u64, clock_reading: &[u8]) -> Message {
+        let header = PingHeader { written_bytes, sent_at: self.opened_at.elapsed() };
+        let mut payload = postcard::to_allocvec(&header).expect("numbers always encode");
+        payload.extend_from_slice(clock_reading);
+        Message::Ping(payload.into())
+    }
+
+    fn on_pong(&self, payload: &[u8]) {
+        let Ok((PingHeader { written_bytes, sent_at }, _)) = postcard::take_from_bytes(payload) else { return };
+        let may_be_blocked = self.has_backlog();
+        let new_bytes = written_bytes.saturating_sub(self.confirmed_bytes.fetch_max(written_bytes, Relaxed));
+        let Some(window) = &self.window else { return };
+        let now = Instant::now();
+        lock(window).on_confirmed(now, new_bytes, (now - self.opened_at).saturating_sub(sent_at));
+        if may_be_blocked {
+            self.work_available.notify_one();
         }
     }
 
@@ -207,12 +308,20 @@ impl PeerLink {
         loop {
             match stream.next().await {
                 Some(Ok(Message::Binary(payload))) => {
-                    self.is_delivering.store(true, Relaxed);
-                    deliver(inbox, from, payload).await;
-                    self.is_delivering.store(false, Relaxed);
+                    let mut delivery = pin!(deliver(inbox, from, payload));
+                    if delivery.as_mut().now_or_never().is_none() {
+                        self.is_delivering.store(true, Relaxed);
+                        self.work_available.notify_one();
+                        delivery.await;
+                        self.is_delivering.store(false, Relaxed);
+                    }
                 }
-                Some(Ok(Message::Ping(payload))) => clock.on_ping(from, &payload),
-                Some(Ok(Message::Pong(_))) => {}
+                Some(Ok(Message::Ping(payload))) => {
+                    if let Ok((PingHeader { .. }, reading)) = postcard::take_from_bytes(&payload) {
+                        clock.on_ping(from, reading);
+                    }
+                }
+                Some(Ok(Message::Pong(payload))) => self.on_pong(&payload),
                 Some(Ok(Message::Text(_) | Message::Frame(_))) => return "it sent a frame that is not binary".into(),
                 Some(Err(Error::Io(error))) if error.kind() == io::ErrorKind::UnexpectedEof => break,
                 Some(Err(error)) => return error.to_string(),

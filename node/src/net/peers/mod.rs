@@ -5,38 +5,49 @@
 //!
 //! - `connect` dials every configured member and accepts any node with a certificate from the cluster's CA.
 //! - `hello` checks that the two sides are authentic and compatible.
-//! - `link` transfers the payloads.
+//! - `link` transfers the payloads, and `window` keeps them from filling the network's queues.
 //! - `clocks` compares the nodes' wall clocks.
+//! - `stores` rejects a peer that has lost data, and tells it so.
 //! - `table` holds the state of each peer.
 //!
-//! Two nodes that list each other have two links. Both send over the one that the lower ID dialled, so that TCP
-//! acknowledgements piggyback on responses. The other link is the fallback.
+//! A node dials two links to each peer, one for each [`Lane`]. The main link carries all payloads in order, unless it
+//! has a backlog. Urgent payloads then take the express link, on which no buffer holds bulk data.
+//!
+//! Two nodes that list each other have two links in each lane. Both send over the one that the lower ID dialled, so that
+//! TCP acknowledgements piggyback on responses. The other link is the fallback.
 
 mod clocks;
 mod connect;
 mod hello;
 mod link;
+mod stores;
 mod table;
 #[cfg(test)]
 mod tests;
+mod window;
 
 use std::io;
 use std::net::SocketAddr;
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, MutexGuard, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorumscope_core::types::{Incarnation, NodeId};
+use quorumscope_core::types::NodeId;
+use serde::{Deserialize, Serialize};
 use tokio::net::TcpListener;
-use tokio::sync::mpsc;
+use tokio::sync::{Notify, mpsc, watch};
 use tokio::task::JoinSet;
 
 use crate::os::entropy::EntropyError;
 use crate::os::lock;
 use crate::setup::config::{ConfigError, ReplicaConfig};
 use crate::setup::tls::{TlsAcceptor, TlsConnector};
+use crate::storage::loss::{Loss, LostEntries};
+use crate::storage::peer_records::PeerRecords;
 pub use clocks::{ClockFinding, ClockReport};
 use hello::Hello;
+pub use stores::LocalStore;
 use table::PeerTable;
 
 /// The maximum payload size in bytes.
@@ -51,6 +62,17 @@ const BIND_RETRY_DELAY: Duration = Duration::from_millis(25);
 
 /// Yields each payload from a peer with its authenticated sender.
 pub type Inbox = mpsc::Receiver<(NodeId, Bytes)>;
+
+/// The purpose of a link.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Lane {
+    /// Carries payloads in order.
+    #[default]
+    Main,
+    /// Carries heartbeats and votes while the main link has a backlog.
+    Express,
+}
 
 /// A node's connections to its peers. Dropping the last clone closes them and ends their tasks.
 #[derive(Clone)]
@@ -85,8 +107,10 @@ pub struct PeerInfo {
     pub send_failures: u64,
     /// The last handshake rejection by either side. Cleared when a link opens.
     pub rejection: Option<String>,
-    /// Whether the peer's last hello was rejected because its incarnation was stale or already in use.
-    pub is_old_copy: bool,
+    /// The loss of data for which this node rejects the peer, or has rejected its last hello.
+    pub loss: Option<Loss>,
+    /// The entries that the peer had lost before its last repair.
+    pub repaired_entries: Vec<LostEntries>,
 }
 
 /// An error starting the peer transport.
@@ -113,6 +137,11 @@ struct Shared {
     inbox: mpsc::Sender<(NodeId, Bytes)>,
     table: Mutex<PeerTable>,
     clock: clocks::SharedClock,
+    records: Arc<PeerRecords>,
+    records_changed: Notify,
+    /// The latest version of `records` that has been saved, or has failed to be.
+    attempted_version: watch::Sender<u64>,
+    has_new_loss_report: AtomicBool,
 }
 
 impl Peers {
@@ -122,7 +151,8 @@ impl Peers {
     ///
     /// # Errors
     /// Fails if the port is in use or a certificate is invalid.
-    pub async fn start(config: &ReplicaConfig, incarnation: Incarnation) -> Result<(Self, Inbox), PeerError> {
+    pub async fn start(config: &ReplicaConfig, store: impl Into<LocalStore>) -> Result<(Self, Inbox), PeerError> {
+        let store = store.into();
         let address = config.node.listen_peer;
         let mut retries = 0;
         let listener = loop {
@@ -134,7 +164,7 @@ impl Peers {
                 result => break result.map_err(|error| PeerError::Listen(address, error))?,
             }
         };
-        Self::start_with_hello(listener, config, Hello::new(config, incarnation)?)
+        Self::start_with_hello(listener, config, Hello::new(config, store.incarnation)?, store.records)
     }
 
     /// Starts on a listener that is already bound, instead of `listen_peer`.
@@ -144,29 +174,49 @@ impl Peers {
     pub fn start_on(
         listener: &std::net::TcpListener,
         config: &ReplicaConfig,
-        incarnation: Incarnation,
+        store: impl Into<LocalStore>,
     ) -> Result<(Self, Inbox), PeerError> {
+        let store = store.into();
         let listen_error = |error: io::Error| PeerError::Listen(config.node.listen_peer, error);
         listener.set_nonblocking(true).map_err(listen_error)?;
         let listener = listener.try_clone().and_then(TcpListener::from_std).map_err(listen_error)?;
-        Self::start_with_hello(listener, config, Hello::new(config, incarnation)?)
+        Self::start_with_hello(listener, config, Hello::new(config, store.incarnation)?, store.records)
     }
 
     fn start_with_hello(
         listener: TcpListener,
         config: &ReplicaConfig,
         hello: Hello,
+        records: Arc<PeerRecords>,
     ) -> Result<(Self, Inbox), PeerError> {
+        let starts = records.starts();
+        let process = starts.last().map_or(hello.process, |start| start.process);
+        let hello = Hello { store: records.store(), last_repair: records.last_repair(), starts, process, ..hello };
         let (acceptor, connector) = config.credentials.peer_tls(config.cluster.id)?;
         let (inbox, receiver) = mpsc::channel(INBOX_PAYLOADS);
-        let table = Mutex::new(PeerTable::new(config));
+        let table = Mutex::new(PeerTable::new(config, Arc::clone(&records)));
         let clock = clocks::SharedClock::new(config.node.id, config.cluster.protocol);
-        let shared = Arc::new(Shared { config: config.clone(), hello, acceptor, connector, inbox, table, clock });
+        let shared = Arc::new(Shared {
+            config: config.clone(),
+            hello,
+            acceptor,
+            connector,
+            inbox,
+            table,
+            clock,
+            records,
+            records_changed: Notify::new(),
+            attempted_version: watch::Sender::new(0),
+            has_new_loss_report: AtomicBool::new(false),
+        });
 
         let mut tasks = JoinSet::new();
+        tasks.spawn(stores::save_loop(Arc::clone(&shared)));
         tasks.spawn(connect::accept_loop(Arc::clone(&shared), listener));
         for member in config.dialled_members().filter(|member| member.id != config.node.id) {
-            tasks.spawn(connect::dial_loop(Arc::clone(&shared), member.id, member.peer.clone()));
+            for lane in [Lane::Main, Lane::Express] {
+                tasks.spawn(connect::dial_loop(Arc::clone(&shared), member.id, member.peer.clone(), lane));
+            }
         }
         Ok((Self { shared, tasks: Arc::new(tasks) }, receiver))
     }
@@ -176,7 +226,18 @@ impl Peers {
     /// Returns `false` if the payload was dropped: the peer is partitioned or disconnected, its queue is full, or the
     /// payload exceeds [`MAX_PAYLOAD_BYTES`]. `true` does not guarantee delivery.
     pub fn send(&self, to: NodeId, payload: Bytes) -> bool {
-        self.shared.table().send(to, payload)
+        self.send_on(Lane::Main, to, payload)
+    }
+
+    /// Like [`Self::send`], in any lane. If the express link is not open, the payload takes the main link.
+    pub fn send_on(&self, lane: Lane, to: NodeId, payload: Bytes) -> bool {
+        self.shared.table().send(lane, to, payload)
+    }
+
+    /// The lane for an urgent payload: [`Lane::Express`] if the main link to this peer has a backlog.
+    #[must_use]
+    pub fn urgent_lane(&self, to: NodeId) -> Lane {
+        if self.shared.table().has_backlog(to) { Lane::Express } else { Lane::Main }
     }
 
     pub(crate) fn downgrade(&self) -> WeakPeers {
@@ -197,6 +258,11 @@ impl Peers {
     /// Whether an injected partition drops everything sent to this peer.
     pub(crate) fn is_cut(&self, node: NodeId) -> bool {
         self.shared.table().cut_peers.contains(&node)
+    }
+
+    /// A number that changes when a main link to this peer opens or closes, which may have lost payloads.
+    pub(crate) fn link_changes(&self, node: NodeId) -> u64 {
+        self.shared.table().link_changes(node)
     }
 
     /// Lists the other configured members and all authenticated nodes that have connected, in ascending ID order.

@@ -19,23 +19,25 @@ struct PemCredentials {
 }
 
 /// A deployment whose keys and certificates exist only as text, as in a secret store.
-struct Deployment {
+pub(super) struct Deployment {
     protocol: ProtocolKind,
     authority_pem: String,
     secrets: Vec<PemCredentials>,
-    members: Vec<Member>,
-    listeners: Vec<TcpListener>,
+    pub(super) members: Vec<Member>,
+    pub(super) listeners: Vec<TcpListener>,
+    pub(super) election_timeout: Duration,
     dir: tempfile::TempDir,
 }
 
 impl Deployment {
-    fn new(protocol: ProtocolKind, voters: u16) -> Self {
+    pub(super) fn new(protocol: ProtocolKind, voters: u16) -> Self {
         let mut deployment = Self {
             protocol,
             authority_pem: Authority::generate().unwrap().key_pem(),
             secrets: Vec::new(),
             members: Vec::new(),
             listeners: Vec::new(),
+            election_timeout: Duration::from_millis(400),
             dir: tempfile::tempdir().unwrap(),
         };
         for _ in 0..voters {
@@ -63,14 +65,18 @@ impl Deployment {
         index
     }
 
-    async fn start_node(&self, index: usize) -> Node<Bank> {
+    pub(super) fn data_dir(&self, index: usize) -> std::path::PathBuf {
+        self.dir.path().join(self.members[index].id.to_string())
+    }
+
+    pub(super) async fn start_node(&self, index: usize) -> Node<Bank> {
         let id = self.members[index].id;
         let PemCredentials { ca, certificate, key } = &self.secrets[index];
         let credentials = Credentials::from_pem(ca, certificate, key).unwrap();
-        let data = self.dir.path().join(id.to_string());
+        let data = self.data_dir(index);
         let mut config = Config::new(id, &data, self.protocol, self.members.clone(), credentials).unwrap();
         config.node.segment_bytes = Some(1 << 20);
-        config.consensus.election_timeout = Some(Duration::from_millis(400));
+        config.consensus.election_timeout = Some(self.election_timeout);
         config.consensus.request_timeout = Some(TIMEOUT);
         if !data.exists() {
             Node::<Bank>::init(&config).unwrap();

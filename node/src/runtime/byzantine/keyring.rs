@@ -10,7 +10,7 @@
 //! issued.
 
 use std::collections::BTreeMap;
-use std::io::{self, Write as _};
+use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -22,6 +22,7 @@ use quorumscope_core::types::{ClientId, MonoTime, NodeId, TimeDelta};
 use crate::runtime::signatures::MemberKeys;
 use crate::setup::config::{InitialRole, ReplicaConfig};
 use crate::setup::tls::Issuer;
+use crate::storage::small_file;
 
 type Certificates = Vec<(NodeId, Bytes)>;
 
@@ -137,15 +138,7 @@ impl Keyring {
 }
 
 fn write_atomic(file: &Path, certificates: &[(NodeId, Bytes)]) -> io::Result<()> {
-    let temporary = file.with_extension("tmp");
-    let mut temporary_file = std::fs::File::create(&temporary)?;
-    temporary_file.write_all(&postcard::to_allocvec(certificates).map_err(io::Error::other)?)?;
-    temporary_file.sync_all()?;
-    std::fs::rename(&temporary, file)?;
-    if let Some(dir) = file.parent() {
-        std::fs::File::open(dir)?.sync_all()?;
-    }
-    Ok(())
+    small_file::replace(file, &postcard::to_allocvec(certificates).map_err(io::Error::other)?)
 }
 
 #[cfg(test)]

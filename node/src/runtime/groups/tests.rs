@@ -123,7 +123,7 @@ impl Fixture {
                 GroupSpec { id, disk, raft, is_local: false, options }
             };
             let opened = open(config, GROUPS.map(spec).into()).await.unwrap();
-            let transport = Peers::start_on(&self.listeners[node], config, opened.incarnation).unwrap();
+            let transport = Peers::start_on(&self.listeners[node], config, opened.store.clone()).unwrap();
             let groups = opened.recover(config, transport).unwrap();
             let handles = GROUPS.map(|id| (id, groups.handle(id).unwrap())).into();
             self.nodes.insert(node, TestNode { running: groups.run(Box::new(NoExtension)), handles });

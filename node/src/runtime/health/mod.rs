@@ -56,9 +56,10 @@ struct CheckSpec {
 const CHECKS: &[CheckSpec] = &[
     CheckSpec { name: "consensus", check: |context, reading| check_consensus(context.config.node.id, &reading.observation) },
     CheckSpec { name: "connectivity", check: |context, reading| check_usable_quorum(context, reading).blocking_if_critical(Stall::Disconnected) },
+    CheckSpec { name: "replication", check: check_losses_or_replication },
     CheckSpec { name: "replication", check: |_, reading| check_replication(&reading.observation) },
-    CheckSpec { name: "replication", check: losses::check },
     CheckSpec { name: "replication", check: check_lagging_voters },
+    CheckSpec { name: "replication", check: losses::check_repairs },
     CheckSpec { name: "capacity", check: |_, reading| capacity::check(reading) },
     CheckSpec { name: "capacity", check: |_, reading| check_disk_wait(reading.observation.disk_wait).blocking_if_critical(Stall::Disk) },
     CheckSpec { name: "clock", check: |context, _| clock::check(&context.peers.clock_report()).blocking_if_critical(Stall::Clock) },
@@ -209,6 +210,12 @@ fn check_disk_wait(wait: Duration) -> Check {
         Health::Healthy
     };
     health.with_detail(format!("a write has been pending for {} ms", wait.as_millis()))
+}
+
+/// Lost data explains why a node is catching up, so its detail takes precedence among equal results.
+fn check_losses_or_replication(context: &CheckContext<'_>, reading: &ReplicaReading) -> Check {
+    let check = losses::check(context, reading);
+    if check.status == Health::Healthy { check_replication(&reading.observation) } else { check }
 }
 
 /// Checks replication lag. Only a leader can report follower lag. The result is critical if the local log is far ahead

@@ -4,6 +4,8 @@ use std::ops::{Deref, DerefMut};
 use std::time::Duration;
 
 use quorumscope_core::crypto::{Hash256, Hasher256};
+use quorumscope_core::protocols::raft;
+use quorumscope_core::rules::AllOn;
 use quorumscope_core::types::NodeId;
 
 use super::{Cluster, Config, ConfigError, InitialRole, Member, NodeConfig, Server, check};
@@ -63,6 +65,14 @@ impl ReplicaConfig {
             Some(service) => format!("{protocol} {service}"),
             None => protocol.to_string(),
         }
+    }
+
+    /// The configured minimum election timeout, or else that of the profile.
+    pub(crate) fn min_election_timeout(&self) -> Duration {
+        self.consensus.election_timeout.unwrap_or_else(|| {
+            let (min_timeout, _) = raft::Config::of(self.consensus.profile, Vec::new(), AllOn).election_timeout;
+            Duration::from_micros(min_timeout.0)
+        })
     }
 
     /// The advice for an operator if the store of `node` is lost.

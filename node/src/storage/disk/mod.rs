@@ -44,6 +44,7 @@ use std::time::Duration;
 
 use quorumscope_core::crypto::Hash256;
 use quorumscope_core::protocols::raft;
+use quorumscope_core::snapshot::LogBase;
 use quorumscope_core::storage::{DiskImage, Hard, Write};
 use quorumscope_core::types::{LogIndex, NodeId};
 use serde::de::DeserializeOwned;
@@ -368,12 +369,34 @@ impl DiskStore<raft::HardState> {
         Self::new(settings.clone()).repair_from(peer)
     }
 
+    /// Like [`Self::repair`], for an intact store that has lost part of the log that ended at `acknowledged`.
+    pub(crate) fn refill(
+        settings: &DiskSettings,
+        acknowledged: LogBase,
+        peer: DiskImage<raft::HardState>,
+    ) -> Result<(), StoreError> {
+        Self::new(settings.clone()).start(|recovered| recovered.refill_from(&settings.identity, acknowledged, peer))?;
+        Ok(())
+    }
+
     fn repair_from(mut self, peer: DiskImage<raft::HardState>) -> Result<(), StoreError> {
         self.start(|recovered| recovered.repair_from(peer)).map(drop)
     }
 }
 
 impl Recovered<raft::HardState> {
+    /// Replaces an intact log that has lost entries with the peer's, if [`repair`] accepts it.
+    fn refill_from(
+        &mut self,
+        identity: &Identity,
+        acknowledged: LogBase,
+        peer: DiskImage<raft::HardState>,
+    ) -> Result<(), StoreError> {
+        let own = self.image.as_ref().map_err(Clone::clone)?;
+        self.image = Err(StoreError::Damaged(repair::after_lost_entries(identity, own, acknowledged, &peer.hard)));
+        self.repair_from(peer)
+    }
+
     /// Replaces a corrupt log with the peer's, if [`repair`] accepts it.
     fn repair_from(&mut self, peer: DiskImage<raft::HardState>) -> Result<(), StoreError> {
         if let Err(StoreError::Damaged(damage)) = &self.image {

@@ -3,6 +3,8 @@
 //! A node must not truncate its log at a hole, because a leader may rely on the entries that it acknowledged. Instead
 //! it copies the log of a peer that is at least as up to date as its own was (Raft paper §5.4.1). That log contains
 //! every entry that the node helped to commit.
+//!
+//! An old copy of a store is repaired in the same way. A peer then says where the node's log used to end.
 
 use std::any::Any;
 use std::sync::Arc;
@@ -12,6 +14,8 @@ use quorumscope_core::protocols::raft::HardState;
 use quorumscope_core::snapshot::LogBase;
 use quorumscope_core::storage::{DiskImage, StoreIdentity};
 use quorumscope_core::types::{Incarnation, NodeId, Term, TimeDelta};
+
+use super::Identity;
 
 /// The state of a Raft node with a corrupt store, recovered from the frames after the hole.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -67,7 +71,7 @@ pub fn repair(damage: &Damage, peer: DiskImage<HardState>) -> Result<DiskImage<H
         return Err(RepairRejection::Incomplete);
     }
 
-    let peer_last = peer.log.last().map_or(peer.base, |entry| LogBase { index: entry.index, term: entry.term });
+    let peer_last = log_end(&peer);
     if (peer_last.term, peer_last.index) < (damage.last.term, damage.last.index) {
         return Err(RepairRejection::Behind(peer_last));
     }
@@ -76,6 +80,32 @@ pub fn repair(damage: &Damage, peer: DiskImage<HardState>) -> Result<DiskImage<H
     let voted_for = if current_term == damage.term { damage.vote } else { None };
     let hard = HardState { current_term, voted_for, promise: damage.promise };
     Ok(DiskImage { format: Some(Arc::new(format)), incarnation: Incarnation(0), hard, ..peer })
+}
+
+/// Describes an intact store that has acknowledged a log up to `acknowledged`, and has lost part of it.
+pub(super) fn after_lost_entries(
+    identity: &Identity,
+    own: &DiskImage<HardState>,
+    acknowledged: LogBase,
+    peer: &HardState,
+) -> Damage {
+    let own_last = log_end(own);
+    let is_own_ahead = (own_last.term, own_last.index) > (acknowledged.term, acknowledged.index);
+    Damage {
+        detail: "acknowledged entries are missing".into(),
+        cluster: identity.cluster,
+        node: identity.node,
+        term: own.hard.current_term.max(acknowledged.term).max(peer.current_term),
+        // The node may also have forgotten a vote. With this one, it grants no other in that term.
+        vote: Some(identity.node),
+        promise: own.hard.promise.max(peer.promise),
+        last: if is_own_ahead { own_last } else { acknowledged },
+        has_peers: true,
+    }
+}
+
+fn log_end(image: &DiskImage<HardState>) -> LogBase {
+    image.log.last().map_or(image.base, |entry| LogBase { index: entry.index, term: entry.term })
 }
 
 /// Whether the snapshot and the log of `image` hold the whole state, without a gap or an elided entry.

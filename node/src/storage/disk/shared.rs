@@ -95,26 +95,37 @@ impl SharedLog {
         Self::repair_store(new_log_store(groups)?, store, peer)
     }
 
+    /// Like [`Self::repair`], for an intact store that has lost part of the log that ended at `acknowledged`.
+    pub(crate) fn refill(
+        groups: &[DiskSettings],
+        position: usize,
+        acknowledged: LogBase,
+        peer: DiskImage<HardState>,
+    ) -> Result<(), StoreError> {
+        let settings = groups.get(position).ok_or(StoreError::NotFormatted)?;
+        let mut store = DiskStore::new(settings.clone());
+        let mut log = new_log_store(groups)?;
+        let records = records_of(&mut store, &mut log)?;
+        store.start(|recovered| {
+            merge_records(recovered, records.iter())?;
+            recovered.refill_from(&settings.identity, acknowledged, peer)
+        })?;
+        Ok(())
+    }
+
     /// The group may have acknowledged entries that are only in the shared log, so the image must cover those too.
     pub(super) fn repair_store(
         mut log: DiskStore<HardState>,
         mut store: DiskStore<HardState>,
         peer: DiskImage<HardState>,
     ) -> Result<(), StoreError> {
-        store.is_shared = true;
-        let secret = {
-            let (_lock, listing) = store.lock_and_list()?;
-            store.read_slots(&listing)?.superblock.secret
-        };
-        let records = decode_records(&log.start(|_| Ok(()))?)?;
-        let group_records = records.iter().filter(|record| record.after.store_secret == secret);
-
+        let group_records = records_of(&mut store, &mut log)?;
         store.start(|recovered| {
             let Err(StoreError::Damaged(damage)) = &mut recovered.image else {
-                return merge_records(recovered, group_records);
+                return merge_records(recovered, group_records.iter());
             };
             let last_frame = recovered.end.position.frame_number;
-            for Record { after, entries } in group_records {
+            for Record { after, entries } in &group_records {
                 if after.frame > last_frame {
                     return Err(StoreError::LostTail { found: last_frame, synced: after.frame });
                 }
@@ -186,6 +197,18 @@ fn new_log_store(groups: &[DiskSettings]) -> Result<DiskStore<HardState>, StoreE
         max_format: super::OLDEST_FORMAT,
         ..*first
     }))
+}
+
+/// Starts the shared log, and returns the records of `store`, which is not open yet.
+fn records_of(store: &mut DiskStore<HardState>, log: &mut DiskStore<HardState>) -> Result<Vec<Record>, StoreError> {
+    store.is_shared = true;
+    let secret = {
+        let (_lock, listing) = store.lock_and_list()?;
+        store.read_slots(&listing)?.superblock.secret
+    };
+    let mut records = decode_records(&log.start(|_| Ok(()))?)?;
+    records.retain(|record| record.after.store_secret == secret);
+    Ok(records)
 }
 
 fn decode_records(image: &DiskImage<HardState>) -> Result<Vec<Record>, StoreError> {

@@ -20,8 +20,9 @@ use crate::os::lock;
 /// The interval at which a snapshot that does not fit checks the free space.
 const SPACE_POLL_INTERVAL: Duration = Duration::from_millis(200);
 
-/// Maximum number of chunks that wait for the disk. After a full queue, the transfer resumes with the next heartbeat.
-const MAX_QUEUED_CHUNKS: usize = 16;
+/// Maximum number of chunks that wait for the disk, which is 16 MiB. After a full queue, the transfer resumes with the
+/// next heartbeat.
+const MAX_QUEUED_CHUNKS: usize = 256;
 
 #[derive(Debug)]
 pub(super) struct IncomingFile {

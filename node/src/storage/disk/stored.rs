@@ -9,6 +9,7 @@ use std::time::Instant;
 
 use bytes::Bytes;
 use quorumscope_core::snapshot::Source;
+use quorumscope_core::types::Digest;
 
 use super::IoContext;
 use super::directory::File;
@@ -17,7 +18,7 @@ use super::read_ahead::ReadAhead;
 use crate::os::lock;
 use crate::storage::store::StoreError;
 
-/// The unit of reading, equal to the protocols' snapshot chunk size.
+/// The unit of reading, a multiple of the protocols' snapshot chunk size.
 const PART_BYTES: usize = 1 << 20;
 
 /// A file of this size is closed on another thread.
@@ -58,6 +59,8 @@ pub(super) struct StoredSnapshot {
     /// `None` only during the drop.
     file: Mutex<Option<Box<dyn File>>>,
     length: usize,
+    /// CRC32C of the file.
+    checksum: u32,
     part_checksums: Vec<u32>,
     first_part: Bytes,
     cache: Mutex<PartCache>,
@@ -105,13 +108,14 @@ impl StoredSnapshot {
     }
 
     pub(super) fn new(file: Box<dyn File>, name: String, checksums: PartChecksums) -> Arc<Self> {
-        let PartChecksums { length, part_checksums, first_part, .. } = checksums;
+        let PartChecksums { length, checksum, part_checksums, first_part } = checksums;
         let file = Mutex::new(Some(file));
         let first_part = first_part.into();
         Arc::new(Self {
             name,
             file,
             length,
+            checksum,
             part_checksums,
             first_part,
             cache: Mutex::default(),
@@ -191,5 +195,9 @@ impl Source for StoredSnapshot {
             None => return None,
         };
         Some(part.slice(offset % PART_BYTES..))
+    }
+
+    fn checksum(&self) -> Option<Digest> {
+        Some(Digest(self.checksum.into()))
     }
 }

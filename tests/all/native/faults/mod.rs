@@ -71,6 +71,12 @@ fn keys_expire_after_restart_corrects_clocks() {
 
 #[test]
 #[ignore = "starts the executable"]
+fn raft_process_repairs_old_copy_by_itself() {
+    cells::old_copy_with_stable_leader("raft");
+}
+
+#[test]
+#[ignore = "starts the executable"]
 fn raft_survives_full_filesystem() {
     if full_disk::can_mount() {
         full_disk::survive_full_disk("raft", 24);

@@ -186,7 +186,6 @@ fn read_scenario(file: &File, page: &Page) -> Result<(Scenario, Vec<Expect>), Er
         file.error(offset, error.message)
     })?;
     let claims = scenario.expect.split_off(scenario.expect.len().saturating_sub(claim_count));
-    scenario.expect.clear();
     scenario.until = scenario.until.max(RUN_END);
     Ok((scenario, claims))
 }

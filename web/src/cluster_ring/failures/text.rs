@@ -52,7 +52,7 @@ pub fn entry_name(index: LogIndex, term: Term, entry: Option<&Entry>) -> String 
         Some(entry) if view_model::entry_display(entry, Names::NONE).class == EntryClass::Command => {
             view_model::long_label(entry, Names::NONE)
         }
-        Some(_) | None => format!("entry {} of term {}", index.0, term.0),
+        Some(_) | None => format!("entry {} of term {}", index.0, term.within_instance().0),
     }
 }
 

@@ -87,9 +87,19 @@ impl Traffic {
             paxos::Body::Accept(_) => Self::Proposal,
             paxos::Body::Accepted(_) => Self::Vote,
             paxos::Body::Chosen => Self::Commit,
-            paxos::Body::Prepare | paxos::Body::Promise(_) | paxos::Body::Rejected => Self::Election,
-            paxos::Body::Heartbeat(_) | paxos::Body::HeartbeatReply { .. } => Self::Heartbeat,
-            paxos::Body::Fetch { .. } | paxos::Body::Values(_) | paxos::Body::Chunk { .. } => Self::Other,
+            paxos::Body::Prepare
+            | paxos::Body::Promise(_)
+            | paxos::Body::Rejected
+            | paxos::Body::AwaitingPromise
+            | paxos::Body::PromiseSent { .. } => Self::Election,
+            paxos::Body::Heartbeat(_)
+            | paxos::Body::HeartbeatReply { .. }
+            | paxos::Body::KeepAlive(_)
+            | paxos::Body::KeepAliveReply(_) => Self::Heartbeat,
+            paxos::Body::Fetch { .. }
+            | paxos::Body::FetchPoll(_)
+            | paxos::Body::Values(_)
+            | paxos::Body::Chunk { .. } => Self::Other,
         }
     }
 }

@@ -1,8 +1,11 @@
 //! A size-bounded history of recent changes, for watchers.
 //!
-//! Changes are stored encoded in blocks, so a write needs no allocation of its own and a snapshot copies the blocks
-//! verbatim. Block boundaries are the same on every replica. All replicas therefore put the same blocks into a
-//! snapshot, even though one that has run for longer keeps more in memory.
+//! Changes are stored encoded in blocks, so a write needs no allocation of its own. Block boundaries are the same on
+//! every replica. All replicas therefore put the same blocks into a snapshot, even though one that has run for longer
+//! keeps more in memory.
+//!
+//! A snapshot already holds each key's current value, so its events omit such a value if it is large. Restoring puts
+//! the values back, which yields the original blocks.
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -12,18 +15,25 @@ use serde::{Deserialize, Serialize};
 
 use super::hold::Holders;
 use super::{ChangeKind, HistoryHold, KeyChange, MAX_HELD_BYTES};
+use crate::machine::InvalidSnapshot;
 
 /// The size of the history that a running store retains, in bytes.
 pub const HISTORY_BYTES: usize = 16 << 20;
 
-/// The size of the history in a snapshot, in bytes. Every snapshot rewrites it.
+/// The size of the history in a snapshot, in bytes, including the omitted values. Every snapshot rewrites it.
 pub const SAVED_HISTORY_BYTES: usize = 1 << 20;
 
 /// A block is closed once it reaches this size. A watcher must decode its block from the start.
 const BLOCK_BYTES: usize = 4 << 10;
 
+/// The size of the smallest value that a snapshot's events omit. A smaller one is not worth a lookup of its key.
+const MIN_OMITTED_VALUE_BYTES: usize = 256;
+
 /// The size that each event counts for in a watcher's batch, in addition to its key and value.
 const EVENT_OVERHEAD_BYTES: usize = 128;
+
+/// Looks up a key's value in the store that a history belongs to.
+type CurrentValue<'a> = &'a dyn Fn(&str) -> Option<&'a [u8]>;
 
 /// A store's recent events, oldest first.
 #[derive(Clone, Debug, Default)]
@@ -85,6 +95,8 @@ pub enum HistoryEventKind {
         /// An upper bound on the revisions of the source shard's changes to the range.
         through: u64,
     },
+    /// A `Set` that omits its value, which is the key's value in the same snapshot. Only in a [`SavedHistory`].
+    SetToCurrent,
 }
 
 impl History {
@@ -107,7 +119,7 @@ impl History {
     }
 
     /// Appends an event, and discards the oldest blocks while the history exceeds `limit_bytes`, unless they are held.
-    pub fn push(&mut self, HistoryEvent { revision, kind, key, value }: HistoryEvent<'_>, limit_bytes: usize) {
+    pub fn push(&mut self, event: HistoryEvent<'_>, limit_bytes: usize) {
         let mut block = match self.blocks.pop_back_if(|block| block.events.len() < BLOCK_BYTES) {
             Some(open_block) => open_block,
             None => Block {
@@ -118,16 +130,13 @@ impl History {
         };
 
         let previous_len = block.events.len();
-        let revision_offset = revision.saturating_sub(block.base_revision);
-        let header = (revision_offset, kind, key, value.len() as u64);
-        block.events = postcard::to_extend(&header, block.events).expect("numbers and strings always encode");
-        block.events.extend_from_slice(value);
+        block.append(event);
         if block.events.len() >= BLOCK_BYTES {
             block.events.shrink_to_fit();
         }
 
         self.bytes += block.events.len() - previous_len;
-        self.last_revision = revision;
+        self.last_revision = event.revision;
         self.blocks.push_back(block);
         self.excess_bytes = self.bytes.saturating_sub(limit_bytes);
         self.trim();
@@ -191,13 +200,51 @@ impl History {
 
     /// Copies the newest blocks that fit in `limit_bytes`. The newest block is always included.
     #[must_use]
-    pub fn save(&self, limit_bytes: usize) -> SavedHistory {
-        let blocks = self.newest_block_numbers(limit_bytes).filter_map(|number| self.block(number));
-        let blocks = blocks.map(|(base_revision, events)| (base_revision, Bytes::copy_from_slice(events))).collect();
+    pub fn copy_newest(&self, limit_bytes: usize) -> Self {
+        let mut copy = Self::starting_after(self.last_revision);
+        for block in self.newest_blocks(limit_bytes) {
+            copy.push_block(Block::new(block.base_revision, block.events.clone()));
+        }
+        copy
+    }
+
+    /// Saves the blocks that [`History::copy_newest`] copies, without the large values that `current_value` returns.
+    /// `limit_bytes` must not exceed [`SAVED_HISTORY_BYTES`].
+    #[must_use]
+    pub fn save(&self, limit_bytes: usize, current_value: CurrentValue<'_>) -> SavedHistory {
+        let mut blocks = Vec::new();
+        for block in self.newest_blocks(limit_bytes) {
+            blocks.push((block.base_revision, block.encode_without_current_values(current_value).into()));
+        }
         SavedHistory { blocks, last_revision: self.last_revision }
     }
 
-    /// The numbers of the blocks that [`History::save`] copies.
+    /// Rebuilds the blocks that [`History::save`] saved. `current_value` must return the same values as it did then.
+    ///
+    /// # Errors
+    /// Fails if an omitted value is missing, or if the blocks grow larger than any that `save` selects.
+    pub fn restore(saved: SavedHistory, current_value: CurrentValue<'_>) -> Result<Self, InvalidSnapshot> {
+        let mut history = Self::starting_after(saved.last_revision);
+        for (base_revision, events) in saved.blocks {
+            history.push_block(Block::new(base_revision, events.into()).with_current_values(current_value)?);
+            if history.blocks.len() > 1 && history.bytes > SAVED_HISTORY_BYTES {
+                return Err(InvalidSnapshot);
+            }
+        }
+        Ok(history)
+    }
+
+    fn push_block(&mut self, block: Block) {
+        self.bytes += block.events.len();
+        self.blocks.push_back(block);
+    }
+
+    fn newest_blocks(&self, limit_bytes: usize) -> impl Iterator<Item = &Block> {
+        let first_position = self.newest_block_numbers(limit_bytes).start - self.first_block_number;
+        self.blocks.range(first_position as usize..)
+    }
+
+    /// The numbers of the blocks that [`History::copy_newest`] copies.
     pub(super) fn newest_block_numbers(&self, limit_bytes: usize) -> Range<u64> {
         let mut bytes = 0;
         let mut count = 0_u64;
@@ -222,24 +269,67 @@ impl History {
 
     /// The history with these blocks, which are numbered from `first_block_number`.
     pub(super) fn from_blocks(first_block_number: u64, blocks: Vec<(u64, Bytes)>, last_revision: u64) -> Self {
-        Self { first_block_number, ..SavedHistory { blocks, last_revision }.into() }
-    }
-}
-
-impl From<SavedHistory> for History {
-    fn from(SavedHistory { blocks, last_revision }: SavedHistory) -> Self {
-        let bytes = blocks.iter().map(|(_, events)| events.len()).sum();
-        let to_block = |(base_revision, events): (u64, Bytes)| Block {
-            base_revision,
-            events: events.into(),
-            holders: Holders::default(),
-        };
-        let blocks: Vec<_> = blocks.into_iter().map(to_block).collect();
-        Self { blocks: blocks.into(), bytes, ..Self::starting_after(last_revision) }
+        let mut history = Self { first_block_number, ..Self::starting_after(last_revision) };
+        for (base_revision, events) in blocks {
+            history.push_block(Block::new(base_revision, events.into()));
+        }
+        history
     }
 }
 
 impl Block {
+    fn new(base_revision: u64, events: Vec<u8>) -> Self {
+        Self { base_revision, events, holders: Holders::default() }
+    }
+
+    fn append(&mut self, HistoryEvent { revision, kind, key, value }: HistoryEvent<'_>) {
+        let header = (revision.saturating_sub(self.base_revision), kind, key, value.len() as u64);
+        let events = core::mem::take(&mut self.events);
+        self.events = postcard::to_extend(&header, events).expect("numbers and strings always encode");
+        self.events.extend_from_slice(value);
+    }
+
+    fn encode_without_current_values(&self, current_value: CurrentValue<'_>) -> Vec<u8> {
+        // Only a `Set` has a value.
+        let is_omitted = |event: HistoryEvent<'_>| {
+            event.value.len() >= MIN_OMITTED_VALUE_BYTES && current_value(event.key) == Some(event.value)
+        };
+        if !self.decode_events().any(is_omitted) {
+            return self.events.clone();
+        }
+
+        let mut saved = Self::new(self.base_revision, Vec::new());
+        for mut event in self.decode_events() {
+            if is_omitted(event) {
+                event.kind = HistoryEventKind::SetToCurrent;
+                event.value = &[];
+            }
+            saved.append(event);
+        }
+        saved.events
+    }
+
+    fn with_current_values(self, current_value: CurrentValue<'_>) -> Result<Self, InvalidSnapshot> {
+        if !self.decode_events().any(|event| event.kind == HistoryEventKind::SetToCurrent) {
+            return Ok(self);
+        }
+
+        let mut restored = Self::new(self.base_revision, Vec::new());
+        for mut event in self.decode_events() {
+            // No event follows the one that closes a block. Otherwise a few bytes could repeat a value without bound.
+            if restored.events.len() >= BLOCK_BYTES {
+                return Err(InvalidSnapshot);
+            }
+            if event.kind == HistoryEventKind::SetToCurrent {
+                event.kind = HistoryEventKind::Set;
+                event.value = current_value(event.key).ok_or(InvalidSnapshot)?;
+            }
+            restored.append(event);
+        }
+        restored.events.shrink_to_fit();
+        Ok(restored)
+    }
+
     fn decode_events(&self) -> impl Iterator<Item = HistoryEvent<'_>> {
         let mut undecoded = self.events.as_slice();
         core::iter::from_fn(move || {
@@ -261,7 +351,7 @@ impl HistoryEvent<'_> {
             HistoryEventKind::Set => ChangeKind::Set(Bytes::copy_from_slice(self.value)),
             HistoryEventKind::Deleted => ChangeKind::Deleted,
             HistoryEventKind::Expired => ChangeKind::Expired,
-            HistoryEventKind::Arrived { .. } => return None,
+            HistoryEventKind::Arrived { .. } | HistoryEventKind::SetToCurrent => return None,
         };
         Some(KeyChange { revision: self.revision, key: self.key.into(), kind })
     }

@@ -74,7 +74,7 @@ mod tests {
         let first_hold = history.hold(0);
         push_events(&mut history, 9);
         assert_eq!(history.events_after(0).count(), 9);
-        assert_eq!(History::from(history.save(SPACE_FOR_ONE_EVENT)).oldest_revision(), 8, "a snapshot ignores holds");
+        assert_eq!(history.copy_newest(SPACE_FOR_ONE_EVENT).oldest_revision(), 8, "a snapshot ignores holds");
 
         let second_hold = history.hold(4);
         drop(first_hold);

@@ -11,12 +11,16 @@ use quorumscope_base::types::{Digest, LogIndex, TimeDelta, WallTime};
 
 use super::{
     Action, CommandResult, HISTORY_BYTES, History, HistoryEvent, HistoryEventKind, Item, KeyValue, ListRequest,
-    PAGE_BYTES, Page, SAVED_HISTORY_BYTES, StoredValue, Update, WriteResult,
+    PAGE_BYTES, Page, SAVED_HISTORY_BYTES, SavedHistory, StoredValue, Update, WriteResult,
 };
 use crate::machine::InvalidSnapshot;
 use crate::machine::expiry::ExpiryTime;
 use crate::machine::session::Sessions;
 use crate::machine::stream::{Sink, put};
+use crate::paged::PagedMap;
+
+/// The keys, the origin and the history in a snapshot.
+type SavedState = (PagedMap<String, StoredValue>, u64, Option<SavedHistory>);
 
 /// Each entry has one revision for its write, and one for the keys that expire before it.
 const REVISIONS_PER_ENTRY: u64 = 2;
@@ -124,8 +128,22 @@ impl KeyValue {
 
     /// Writes the snapshot: the keys, the origin and the newest part of the history.
     pub(super) fn write_state(&self, out: Sink<'_>) {
-        let history = self.history.as_ref().map(|history| history.save(SAVED_HISTORY_BYTES));
+        let history = self.history.as_ref().map(|history| history.save(SAVED_HISTORY_BYTES, &|key| self.value(key)));
         put(out, &(&self.entries, self.origin, history));
+    }
+
+    /// The store that wrote this state with [`Self::write_state`].
+    pub(super) fn from_saved((entries, origin, history): SavedState) -> Result<Self, InvalidSnapshot> {
+        let mut store = Self { origin, ..Self::from_entries(entries) };
+        if let Some(saved) = history {
+            let history = History::restore(saved, &|key| store.value(key))?;
+            store.history = Some(history);
+        }
+        Ok(store)
+    }
+
+    fn value(&self, key: &str) -> Option<&[u8]> {
+        Some(&self.entries.get(key)?.value)
     }
 }
 

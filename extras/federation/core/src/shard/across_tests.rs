@@ -232,6 +232,31 @@ fn expiry_and_cached_rejection_move_with_range() {
     assert!(written_revision(node.update(acquire_lease(), None)) > lease_revision);
 }
 
+/// The source's history outlives the value, which leaves with its range.
+#[test]
+fn snapshots_hold_value_once_during_move() {
+    let mut node = TestNode::new();
+    let cursor = node.shard_view().cursor().unwrap();
+    let key = key_in(&node, 1);
+    node.update(Update::set(&key, vec![7; 8_000]), None);
+    let changes = |node: &TestNode| -> Vec<KeyChange> {
+        node.shard_view().changes("k", &cursor).unwrap().changes.into_iter().map(|(change, _)| change).collect()
+    };
+    let expected = changes(&node);
+    assert_eq!(expected.len(), 1);
+
+    node.start_move(Slot::of_key(&key), 2);
+    while node.step_move() {
+        for group_index in [1, 2] {
+            let (_, data) = node.groups[group_index].snapshot(None);
+            assert!(data.len() < 9_000, "{} bytes", data.len());
+            node.restore_from_own_snapshot(group_index);
+        }
+        assert_eq!(changes(&node), expected);
+    }
+    assert_eq!(node.groups[1].usage().keys, 0);
+}
+
 #[test]
 fn lagging_source_blocks_watch_and_list_deduplicates() {
     let mut leader = TestNode::new();

@@ -161,7 +161,7 @@ impl LogApplier for Group {
     fn restore(&mut self, snapshot: &Snapshot) -> Result<(), InvalidSnapshot> {
         self.store = Store::default();
         let (mut store, trailer, map, format): (Store, _, _, _) = snapshot.data.decode()?;
-        store.apply_trailer(trailer);
+        store.apply_trailer(trailer)?;
         self.store = store;
         self.map = map;
         self.format = format;

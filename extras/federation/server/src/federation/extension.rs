@@ -16,7 +16,7 @@ use quorumscope_core::types::{ClientId, LogIndex, MonoTime, NodeId, RequestNumbe
 use quorumscope_federation::cluster::{ClusterState, Decision};
 use quorumscope_federation::data::DataGroup;
 use quorumscope_federation::node::{self, AgentHost, Group, Request};
-use quorumscope_federation::process::{CallResult, Input, Output, Process};
+use quorumscope_federation::process::{CallResult, Input, Output, Packet, Process};
 use quorumscope_federation::types::{AgentId, Seq, decode, encode};
 use quorumscope_node::runtime::groups::Groups;
 use quorumscope_node::runtime::handle::{self as replica, Command, DEFAULT_TIMEOUT};
@@ -212,6 +212,10 @@ impl LocalNode<'_> {
 
     fn handle_output(&mut self, output: Output) {
         match output {
+            // Behind a snapshot on a slow link, a probe would make a healthy node look dead.
+            Output::Send(to, packet @ Packet::Node(node::Message::Probe(_))) => {
+                self.groups.send_urgent(to, encode(&packet));
+            }
             Output::Send(to, packet) => self.groups.send(to, encode(&packet)),
             Output::Submit(group, input) => self.groups.submit(runtime_group_id(group), input),
             Output::Respond(client, number, result) => {

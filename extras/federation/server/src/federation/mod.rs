@@ -97,7 +97,7 @@ pub(crate) async fn start(config: &NodeConfig, tracing: Option<Tracing>) -> Resu
     let (listener, api_address) = listen(config)?;
     let incarnation = opened_stores.incarnation;
     let store_id = opened_stores.store_id;
-    let network = Peers::start(&config.replica(), incarnation).await?;
+    let network = Peers::start(&config.replica(), opened_stores.store.clone()).await?;
     let mut groups = opened_stores.recover(&config.replica(), network)?;
 
     let installed = Arc::new(InstalledPrograms::new());

@@ -70,7 +70,7 @@ pub(crate) async fn start(
     let opened_stores = groups::open(&config.replica(), specs).await?;
     let (listener, api_address) = listen(config)?;
     let incarnation = opened_stores.incarnation;
-    let network = Peers::start(&config.replica(), incarnation).await?;
+    let network = Peers::start(&config.replica(), opened_stores.store.clone()).await?;
     let groups = opened_stores.recover(&config.replica(), network)?;
     let cluster = format!("{:016x}", config.cluster.id);
     tracing::info!(%node, cluster, shards, incarnation = incarnation.0, api = %api_address, "started");

@@ -77,7 +77,8 @@ impl Model {
                 | Message::InstallSnapshotReply(_)
                 | Message::ReadIndex(_)
                 | Message::ReadIndexReply(_)
-                | Message::TimeoutNow(_),
+                | Message::TimeoutNow(_)
+                | Message::KeepAlive(_),
             )
             | None => false,
         }

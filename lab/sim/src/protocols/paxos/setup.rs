@@ -96,15 +96,15 @@ impl Configure for Settings {
 
 pub(crate) fn is_kind(kind: &str, message: &Message) -> bool {
     let message_kind = match message.body {
-        Body::Prepare => "prepare",
-        Body::Promise(_) => "promise",
+        Body::Prepare | Body::AwaitingPromise => "prepare",
+        Body::Promise(_) | Body::PromiseSent { .. } => "promise",
         Body::Accept(_) => "accept",
         Body::Accepted(_) => "accepted",
         Body::Rejected => "rejected",
         Body::Chosen => "chosen",
-        Body::Heartbeat(_) => "heartbeat",
-        Body::HeartbeatReply { .. } => "heartbeat-reply",
-        Body::Fetch { .. } | Body::Values(_) | Body::Chunk { .. } => "catch-up",
+        Body::Heartbeat(_) | Body::KeepAlive(_) => "heartbeat",
+        Body::HeartbeatReply { .. } | Body::KeepAliveReply(_) => "heartbeat-reply",
+        Body::Fetch { .. } | Body::FetchPoll(_) | Body::Values(_) | Body::Chunk { .. } => "catch-up",
     };
     kind == message_kind
 }

@@ -214,6 +214,7 @@ pub(crate) fn is_kind(kind: &str, message: &Message) -> bool {
         Message::FeedEdge(feed) => is_append(kind, feed.append.entries.is_empty()),
         Message::Relayed(relayed) => is_append(kind, relayed.append.entries.is_empty()),
         Message::Relay(_) => kind == "relay",
+        Message::KeepAlive(_) => is_append(kind, true),
     }
 }
 

@@ -311,7 +311,7 @@ fn steady_conditions(scenario: &Scenario, slow_disk_latency: TimeDelta, byzantin
 
 fn value_bytes(scenario: &Scenario) -> u32 {
     let Some(bandwidth) = scenario.network.bandwidth else { return 0 };
-    (bandwidth.get() / VALUES_PER_SECOND).min(Workload::MAX_VALUE_BYTES)
+    (bandwidth.get() / VALUES_PER_SECOND).min(Workload::MAX_UNCOUNTED_VALUE_BYTES)
 }
 
 fn voter_count(scenario: &Scenario) -> u32 {

@@ -4,6 +4,7 @@
 //! nodes become ready once the faults have ended.
 
 use quorumscope_core::driver::{LogLoss, RequestName};
+use quorumscope_core::rules::Rules as _;
 use quorumscope_core::types::{LogIndex, MonoTime, TimeDelta};
 
 use super::World;
@@ -70,7 +71,7 @@ impl DrivenNode {
     pub(super) fn check(&mut self, world: &mut World) {
         self.checks.is_ready = self.is_ready(world);
         self.checks.signed_commands.retain(|command| self.driver.request_of(command.name).is_some());
-        if !world.is_checking || world.is_byzantine(self.index) {
+        if world.is_byzantine(self.index) {
             return;
         }
         self.check_readiness(world);
@@ -82,12 +83,12 @@ impl DrivenNode {
 
     /// A node that has kept its disk must not be reported as having lost entries.
     pub(super) fn check_reported_loss(&self, world: &mut World, loss: LogLoss) {
-        // Under Raft and Paxos the detection needs links that keep their order, and simulated links do not.
-        if !world.setup.protocol.is_bft() {
+        // Without one of its rules, a protocol may acknowledge entries that it does not keep.
+        if !world.setup.rules.all_on() {
             return;
         }
         let Some(peer) = world.node_index(loss.node) else { return };
-        if world.is_checking && world.coverage.lost_disks == 0 && !world.is_byzantine(peer) {
+        if world.coverage.lost_disks == 0 && !world.is_byzantine(peer) {
             let detail = format!(
                 "{} is reported to have lost entry {}, but has kept its disk",
                 world.setup.names.node(loss.node),

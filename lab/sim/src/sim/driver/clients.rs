@@ -242,7 +242,7 @@ impl Call {
         let Ok(Response::Command(response)) = result else { return };
         let outcome = CommandResult::without_previous(&response.result);
         let first = self.first_result.get_or_insert_with(|| outcome.clone());
-        if world.is_checking && *first != outcome {
+        if *first != outcome {
             let (client, _) = self.name;
             let detail =
                 format!("{}'s “{}” was applied twice", world.setup.names.client(client), self.operation.operation);
@@ -251,7 +251,7 @@ impl Call {
     }
 
     fn check_rejection(&self, world: &mut World) {
-        if world.is_checking && self.is_rejected && self.is_applied {
+        if self.is_rejected && self.is_applied {
             let (client, _) = self.name;
             let detail = format!(
                 "{}'s “{}” was reported as rejected, but was applied",

@@ -92,7 +92,7 @@ impl DrivenNode {
         self.cause = cause;
         self.has_input = true;
         if let Some((from, hint)) = self.hint.take() {
-            self.driver.on_hint(from, hint, executor.log());
+            self.driver.on_hint(from, hint, executor.protocol().heartbeat_round(), executor.log());
         }
     }
 

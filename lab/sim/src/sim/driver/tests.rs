@@ -146,3 +146,14 @@ fn one_off_write_succeeds_in_idle_cluster() {
         assert_eq!(verdicts(&run), [Verdict::Ok], "{protocol:?}");
     }
 }
+
+/// A reported loss stops a native node. The checker fails the run if a driver reports one.
+#[test]
+fn reordered_responses_show_no_loss() {
+    let extra_toml = "network = { latency = ['1ms', '90ms'], drop = 0.05, duplicate = 0.2 }
+        client = [{ driver = true, operations = 40 }, { driver = true, operations = 40 }]
+        step = [{ at = '3s', crash = 'n2' }, { at = '3100ms', restart = 'down' }]";
+    for protocol in [ProtocolName::Raft, ProtocolName::Paxos] {
+        run_until_second(&mut start_run(protocol, extra_toml), 10);
+    }
+}

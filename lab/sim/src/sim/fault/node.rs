@@ -73,6 +73,7 @@ impl<P: SimProtocol> World<P> {
             let number = self.links.next_number();
             self.record_drop(message, number, DropReason::SenderCrashed, crash_record);
         }
+        self.close_connections(self.nodes[index].id, crash_record);
         self.coverage.crashes += 1;
         self.watch_findings(crash_record);
         Ok(())

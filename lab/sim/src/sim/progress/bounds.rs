@@ -217,7 +217,7 @@ impl Conditions<'_> {
     fn request_bytes(&self, client: &ClientSetup) -> u64 {
         let quorum = u64::from(Self::quorum_size(self.protocol, self.voters));
         let overhead = if self.protocol.is_bft() { SIGNED_REQUEST_BYTES * quorum } else { REQUEST_BYTES };
-        overhead + client.workload.map_or(0, |workload| u64::from(workload.value_bytes.max(workload.large_value_bytes)))
+        overhead + client.workload.map_or(0, |workload| workload.longest_value_bytes())
     }
 
     fn request_hops(&self) -> u64 {

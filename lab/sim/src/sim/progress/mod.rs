@@ -129,7 +129,7 @@ impl<P: SimProtocol> World<P> {
         let byzantine = self.nodes.iter().filter(|node| node.adversary.is_some() && members.is_voter(node.id));
         let byzantine = u32::try_from(byzantine.count()).ok()?;
         let is_reliable = has_true_clocks && self.links.conditions.drop_ppm == 0 && byzantine <= max_faulty(voters);
-        if !self.is_checking || !is_reliable || members.is_joint() {
+        if !is_reliable || members.is_joint() {
             return None;
         }
 

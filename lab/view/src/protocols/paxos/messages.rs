@@ -13,6 +13,8 @@ const ACCEPT: &MessageStyle = &MessageStyle { fill: FillStyle::Filled, label: "a
 const ACCEPTED: &MessageStyle = &MessageStyle { fill: FillStyle::Response, label: "accepted" };
 const CHOSEN: &MessageStyle = &MessageStyle { fill: FillStyle::Hollow, label: "chosen" };
 
+const HEARTBEAT_SUMMARY: &str = "{from} tells {to} that it leads ballot {ballot}";
+
 pub(crate) fn display(message: &Message, names: &Names) -> MessageDisplay {
     use MessageKind::{Heartbeat, ProtocolSpecific, Query, Snapshot};
     let Message { ballot, chosen, body } = message;
@@ -37,9 +39,15 @@ pub(crate) fn display(message: &Message, names: &Names) -> MessageDisplay {
         Body::Chosen => {
             (ProtocolSpecific(CHOSEN), "Chosen {chosen}", "{from} tells {to} that instances up to {chosen} are chosen")
         }
-        Body::Heartbeat(_) => (Heartbeat, "Heartbeat", "{from} tells {to} that it leads ballot {ballot}"),
-        Body::HeartbeatReply { .. } => (Heartbeat, "Heartbeat reply", "{from} has promised no ballot above {ballot}"),
+        Body::Heartbeat(_) => (Heartbeat, "Heartbeat", HEARTBEAT_SUMMARY),
+        Body::KeepAlive(_) => (Heartbeat, "Keep-alive", HEARTBEAT_SUMMARY),
+        Body::AwaitingPromise => (Heartbeat, "Awaiting promise", "{from} still waits for promises of ballot {ballot}"),
+        Body::PromiseSent { .. } => (Heartbeat, "Promise sent", "{from} has sent its promise of ballot {ballot}"),
+        Body::HeartbeatReply { .. } | Body::KeepAliveReply(_) => {
+            (Heartbeat, "Heartbeat reply", "{from} has promised no ballot above {ballot}")
+        }
         Body::Fetch { .. } => (Query, "Fetch", "{from} asks {to} for the values after instance {chosen}"),
+        Body::FetchPoll(_) => (Query, "Fetch poll", "{from} asks {to} what it has received"),
         Body::Values(_) => (ProtocolSpecific(CHOSEN), "Chosen values", "{from} sends {to} {values}"),
         Body::Chunk { .. } => (Snapshot, "Snapshot {index}", "{from} sends {to} a snapshot chunk"),
     };
@@ -47,7 +55,12 @@ pub(crate) fn display(message: &Message, names: &Names) -> MessageDisplay {
     let display =
         kind.display("", values![ballot = ballot.format(names), chosen]).with_term(ballot.round).with_summary(summary);
     let display = match body {
-        Body::Prepare | Body::Chosen | Body::Fetch { .. } => display,
+        Body::Prepare
+        | Body::Chosen
+        | Body::Fetch { .. }
+        | Body::AwaitingPromise
+        | Body::PromiseSent { .. }
+        | Body::FetchPoll(_) => display,
         Body::Promise(votes) => display.with_fields(values![votes = votes_text(votes, names)]).with_outcome(true),
         Body::Accept(value) => display.with_fields(values![
             instance = value.index,
@@ -55,9 +68,12 @@ pub(crate) fn display(message: &Message, names: &Names) -> MessageDisplay {
         ]),
         Body::Accepted(instance) => display.with_fields(values![instance]).with_outcome(true),
         Body::Rejected => display.with_outcome(false),
-        Body::Heartbeat(beat) | Body::HeartbeatReply { beat, .. } => display.with_fields(values![beat]),
+        Body::Heartbeat(beat)
+        | Body::HeartbeatReply { beat, .. }
+        | Body::KeepAlive(beat)
+        | Body::KeepAliveReply(beat) => display.with_fields(values![beat]),
         Body::Values(values) => display.with_fields(values![values = Count::Entries(values.len() as u64)]),
-        Body::Chunk { meta, total, offset, data } => display
+        Body::Chunk { meta, total, offset, data, .. } => display
             .with_fields(values![index = meta.index, offset, total])
             .with_chunk(meta.digest, *offset, data, *total),
     };

@@ -38,7 +38,12 @@ pub(crate) fn message_role(Message { ballot, chosen, body }: &Message, _: NodeId
         | Body::HeartbeatReply { .. }
         | Body::Fetch { .. }
         | Body::Values(_)
-        | Body::Chunk { .. } => {
+        | Body::Chunk { .. }
+        | Body::KeepAlive(_)
+        | Body::KeepAliveReply(_)
+        | Body::AwaitingPromise
+        | Body::PromiseSent { .. }
+        | Body::FetchPoll(_) => {
             return None;
         }
     })

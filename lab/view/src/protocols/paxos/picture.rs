@@ -28,7 +28,12 @@ pub(super) fn message_label(message: &AnyMessage, context: MessageContext<'_>) -
         | Body::Heartbeat(_)
         | Body::HeartbeatReply { .. }
         | Body::Fetch { .. }
-        | Body::Chunk { .. } => return None,
+        | Body::Chunk { .. }
+        | Body::KeepAlive(_)
+        | Body::KeepAliveReply(_)
+        | Body::AwaitingPromise
+        | Body::PromiseSent { .. }
+        | Body::FetchPoll(_) => return None,
     })
 }
 

@@ -66,6 +66,10 @@ pub(crate) fn display(message: &Message, names: &Names) -> MessageDisplay {
             .with_short_name("TimeoutNow")
             .with_term(request.term)
             .with_summary("{from} tells {to} to start an election immediately"),
+        Message::KeepAlive(keep_alive) => MessageKind::Heartbeat
+            .display("Keep-alive", values![term = keep_alive.term, round = keep_alive.round])
+            .with_term(keep_alive.term)
+            .with_summary(HEARTBEAT_SUMMARY),
     }
 }
 
@@ -124,7 +128,7 @@ fn display_relay(Relay { to, append, last, .. }: &Relay, names: &Names) -> Messa
 }
 
 fn display_append_reply(reply: &AppendEntriesReply) -> MessageDisplay {
-    let success = matches!(reply.outcome, AppendOutcome::Matched(_));
+    let success = matches!(reply.outcome, AppendOutcome::Matched(_) | AppendOutcome::Alive);
     let display = MessageKind::AppendReply
         .display("", values![term = reply.term, round = reply.round, success])
         .with_term(reply.term)
@@ -147,6 +151,9 @@ fn display_append_reply(reply: &AppendEntriesReply) -> MessageDisplay {
                 ])
                 .with_name("AppendEntries conflict at {rejected prevLogIndex}")
                 .with_summary("{from} tells {to} that its entry {rejected prevLogIndex} is missing or conflicts")
+        }
+        AppendOutcome::Alive => {
+            display.with_name("Keep-alive reply").with_summary("{from} acknowledges {to}'s heartbeat")
         }
         AppendOutcome::StaleTerm => display
             .with_fields(values![reason = "older term"])

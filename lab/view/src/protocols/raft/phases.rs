@@ -54,7 +54,11 @@ pub(crate) fn message_role(message: &Message, from: NodeId) -> Option<MessageRol
         | Message::RequestVoteReply(_)
         | Message::AppendEntriesReply(_)
         | Message::InstallSnapshotReply(_) => Some(MessageRole::Response),
-        Message::Relay(_) | Message::ReadIndex(_) | Message::ReadIndexReply(_) | Message::TimeoutNow(_) => None,
+        Message::Relay(_)
+        | Message::ReadIndex(_)
+        | Message::ReadIndexReply(_)
+        | Message::TimeoutNow(_)
+        | Message::KeepAlive(_) => None,
     }
 }
 

@@ -27,6 +27,7 @@ pub(super) fn message_label(message: &AnyMessage, context: MessageContext<'_>) -
             AppendOutcome::Conflict { .. } => MessageLabel::named("log mismatch"),
             AppendOutcome::StaleTerm => MessageLabel::named("stale term"),
             AppendOutcome::OtherSubscription => MessageLabel::named("rejected"),
+            AppendOutcome::Alive => MessageLabel::default(),
         },
         Message::InstallSnapshot(_) => MessageLabel::named("InstallSnapshot"),
         Message::InstallSnapshotReply(reply) => MessageLabel::named(match reply.outcome {
@@ -34,7 +35,11 @@ pub(super) fn message_label(message: &AnyMessage, context: MessageContext<'_>) -
             InstallOutcome::Installed => "installed",
             InstallOutcome::StaleTerm => "stale term",
         }),
-        Message::Relay(_) | Message::ReadIndex(_) | Message::ReadIndexReply(_) | Message::TimeoutNow(_) => return None,
+        Message::Relay(_)
+        | Message::ReadIndex(_)
+        | Message::ReadIndexReply(_)
+        | Message::TimeoutNow(_)
+        | Message::KeepAlive(_) => return None,
     })
 }
 

@@ -71,6 +71,7 @@ fn round_of(message: &AnyMessage, leader_term: Term) -> Option<RoundMessage> {
     let (term, round) = match message {
         Message::AppendEntries(append) => (append.term, RoundMessage::Request(append.round)),
         Message::InstallSnapshot(install) => (install.term, RoundMessage::Request(install.round)),
+        Message::KeepAlive(keep_alive) => (keep_alive.term, RoundMessage::Request(keep_alive.round)),
         Message::AppendEntriesReply(reply) => (reply.term, RoundMessage::Reply(reply.round)),
         Message::InstallSnapshotReply(reply) => (reply.term, RoundMessage::Reply(reply.round)),
         Message::PreVote(_)

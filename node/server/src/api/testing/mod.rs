@@ -9,6 +9,7 @@
 pub mod disk_full;
 pub mod fixture;
 pub mod formats;
+pub mod lost_data;
 pub mod one_off;
 pub mod progress;
 pub mod reader;
@@ -53,6 +54,12 @@ macro_rules! common_api_tests {
             @define $daemon;
             disk_full::full_disks_transfer_leadership_then_reject_writes,
             formats::older_data_directory_is_rejected_and_unchanged,
+            #[ignore = "slow without optimisation"]
+            lost_data::node_that_lost_entries_is_repaired_or_stays_down,
+            #[ignore = "slow without optimisation"]
+            lost_data::formatted_voter_is_rejected_after_restarts,
+            #[ignore = "slow without optimisation"]
+            lost_data::copy_from_earlier_run_is_rejected_after_restarts,
             one_off::replay_returns_first_result,
             #[ignore = "slow without optimisation"]
             progress::stuck_follower_is_named_and_ends_streams,
@@ -60,8 +67,6 @@ macro_rules! common_api_tests {
             progress::cluster_that_cannot_order_is_not_ready,
             #[ignore = "slow without optimisation"]
             readiness::restarted_node_is_ready_only_after_catch_up,
-            #[ignore = "slow without optimisation"]
-            readiness::node_with_stale_data_copy_is_reported,
             readiness::hung_disk_fails_readiness,
             restore_time::restore_rewinds_log_time_and_deadlines,
             #[ignore = "slow without optimisation"]
@@ -96,6 +101,7 @@ pub trait TestDaemon: Sized {
     fn init(config: &NodeConfig) -> Result<(), NodeError>;
     fn restore(config: &NodeConfig, backup: &[u8]) -> Result<(), NodeError>;
     fn start(config: NodeConfig) -> impl Future<Output = Result<Self, NodeError>>;
+    fn failure(&mut self) -> impl Future<Output = String>;
     fn stop(self) -> impl Future<Output = ()>;
 }
 

@@ -12,7 +12,7 @@ use super::fixture::{Nodes, federated, ordinary, sharded};
 use super::{TestDaemon, served_plans};
 
 impl<D: TestDaemon> Nodes<D> {
-    async fn status(&self, node: usize) -> Value {
+    pub(super) async fn status(&self, node: usize) -> Value {
         self.request(node, "GET /raft/status", "").await.json
     }
 
@@ -44,7 +44,7 @@ impl<D: TestDaemon> Nodes<D> {
 
 /// Reads all files under a directory, repeating until two reads agree. The call blocks the event loops, so disk writes
 /// soon stop.
-fn read_files_once_stable(dir: &Path) -> Vec<(PathBuf, Vec<u8>)> {
+pub(super) fn read_files_once_stable(dir: &Path) -> Vec<(PathBuf, Vec<u8>)> {
     fn read_files(path: PathBuf) -> Vec<(PathBuf, Vec<u8>)> {
         match fs::read_dir(&path) {
             Ok(entries) => entries.flat_map(|entry| read_files(entry.unwrap().path())).collect(),
@@ -106,76 +106,6 @@ pub async fn restarted_node_is_ready_only_after_catch_up<D: TestDaemon>() {
         .into_iter()
         .map(assert_ready_only_after_catch_up::<D>);
     futures_util::future::join_all(checks).await;
-}
-
-/// Checks that a node started from an old copy of its data is reported. If `restarts` is set, the node restarts once
-/// after the copy is taken, so the copy's incarnation is stale.
-///
-/// A newly elected leader has no record of the follower's progress, so the follower may catch up undetected. The test
-/// retries in that case.
-async fn assert_old_copy_is_reported<D: TestDaemon>(plan: ClusterPlan, restarts: bool) {
-    let is_byzantine = plan.protocol.is_byzantine();
-    let mut nodes = Nodes::<D>::start(plan, |_| {}).await;
-    for attempt in 0..10 {
-        let follower = nodes.find_follower().await;
-        let follower_name = nodes.configs[follower].node.id.to_string();
-        let data_dir = nodes.configs[follower].node.data.clone();
-        let old_copy = data_dir.with_file_name(format!("old{attempt}"));
-
-        // The follower is node 1 or node 2.
-        let peers = [0, 3 - follower];
-
-        // Copy the follower's data.
-        for (path, bytes) in read_files_once_stable(&data_dir) {
-            let path = old_copy.join(path.strip_prefix(&data_dir).unwrap());
-            fs::create_dir_all(path.parent().unwrap()).unwrap();
-            fs::write(path, bytes).unwrap();
-        }
-        if restarts {
-            nodes.running[follower] = None;
-            nodes.start_node(follower).await;
-        }
-
-        // The follower acknowledges an entry that the copy lacks.
-        let commit_index = nodes.commit_entry().await;
-        let find_follower =
-            |list: &Value| list.as_array().unwrap().iter().find(|member| member["node"] == follower_name).cloned();
-        for peer in peers {
-            let has_acknowledged = |status: &Value| {
-                find_follower(&status["peers"]).unwrap()["acknowledged"].as_u64() >= Some(commit_index)
-            };
-            let knows_follower_progress =
-                |status: &Value| has_acknowledged(status) || !is_byzantine && status["role"] == "follower";
-            eventually(async || Some(nodes.status(peer).await).filter(knows_follower_progress)).await;
-        }
-
-        // Restart the follower from the copy, and wait for a peer to report the loss.
-        (nodes.running[follower], nodes.configs[follower].node.data) = (None, old_copy);
-        nodes.start_node(follower).await;
-        let reporter = eventually(async || {
-            let caught_up_undetected = !is_byzantine && nodes.status(follower).await["caught_up"] == true;
-            for peer in peers {
-                if find_follower(&nodes.status(peer).await["lost"]).is_some() {
-                    return Some(Some(peer));
-                }
-            }
-            caught_up_undetected.then_some(None)
-        });
-        if let Some(reporter) = reporter.await {
-            let check = nodes.request(reporter, "GET /health", "").await.json["checks"]["replication"].clone();
-            return assert_ne!(check["status"], "healthy");
-        }
-    }
-    panic!("no {} node names the old copy", nodes.configs[0].cluster.protocol);
-}
-
-pub async fn node_with_stale_data_copy_is_reported<D: TestDaemon>() {
-    let plans = ProtocolKind::ALL.map(|protocol| ordinary(if protocol.is_byzantine() { 4 } else { 3 }, protocol));
-    let checks =
-        served_plans::<D>(plans.into_iter().chain([sharded(3), federated(3)])).into_iter().map(|plan| (plan, false));
-    let checks = checks.chain([(ordinary(3, ProtocolKind::Raft), true)]).filter(|(plan, _)| D::serves(plan));
-    futures_util::future::join_all(checks.map(|(plan, restarts)| assert_old_copy_is_reported::<D>(plan, restarts)))
-        .await;
 }
 
 pub async fn hung_disk_fails_readiness<D: TestDaemon>() {

@@ -67,6 +67,10 @@ impl TestDaemon for Daemon {
         Self::start(config).await
     }
 
+    async fn failure(&mut self) -> String {
+        Self::failure(self).await
+    }
+
     async fn stop(self) {
         self.stop().await;
     }

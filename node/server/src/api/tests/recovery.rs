@@ -108,8 +108,7 @@ async fn large_values_do_not_accumulate() {
             assert_eq!(read.json["value"], value);
         }
         let snapshot_bytes = cluster.request(0, "POST /raft/snapshot", "").await.json["bytes"].as_u64();
-        let history_bytes = 12 * 10_000;
-        assert!(snapshot_bytes.unwrap() < history_bytes + 50_000);
+        assert!(snapshot_bytes.unwrap() < 50_000);
     }
 }
 

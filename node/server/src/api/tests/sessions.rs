@@ -49,10 +49,7 @@ async fn closing_session_frees_cached_previous_value() {
         nodes.request(0, "POST /raft/snapshot", "").await.json["bytes"].as_u64().unwrap()
     };
 
-    // Fill the change history first, so that it no longer grows the snapshot.
-    let bytes_before = snapshot_bytes_after(HISTORY_WRITES).await;
+    // Every write sets the same value, so the change history adds no copies of it.
+    let bytes_before = snapshot_bytes_after(1).await;
     assert!(snapshot_bytes_after(8).await < bytes_before + 300_000);
 }
-
-/// The number of 100 kB writes that fill the change history of a snapshot.
-const HISTORY_WRITES: usize = quorumscope_core::machine::kv::SAVED_HISTORY_BYTES / 100_000 + 2;

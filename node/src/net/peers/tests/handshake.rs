@@ -6,6 +6,7 @@ use tokio::io::AsyncWriteExt as _;
 use super::*;
 use crate::setup::config::{InitialRole, ProtocolKind};
 use crate::setup::keys::{Authority, SecretKey};
+use crate::storage::peer_records::StoreClaim;
 
 /// Issues a certificate for the key in `config` under another node or cluster ID, using the fixture's CA key.
 fn certify(fixture: &Fixture, config: &mut ReplicaConfig, node: NodeId) {
@@ -168,12 +169,29 @@ async fn handshake_rejects_stale_or_duplicate_incarnation() {
     for (hello, verdict) in [
         (fifth_hello.clone(), None),
         (fifth_hello, None),
-        (new_hello(&config, 5), Some(HelloRejection::ClaimedTwice(seen))),
+        (new_hello(&config, 5), Some(HelloRejection::Loss(Loss::ClaimedTwice(seen)))),
         (new_hello(&config, 0), None),
-        (new_hello(&config, 4), Some(HelloRejection::OldIncarnation { has: Incarnation(4), seen })),
+        (new_hello(&config, 4), Some(HelloRejection::Loss(Loss::OldIncarnation { has: Incarnation(4), seen }))),
         (new_hello(&config, 6), None),
     ] {
         assert_eq!(fixture.verdict_on(&config, &hello).await, verdict);
+    }
+}
+
+/// A crash right after the verdict must not make n1 forget the store. A disk that takes no write must not cost the link.
+#[tokio::test]
+async fn first_contact_is_saved_before_verdict() {
+    for is_writable in [true, false] {
+        let fixture = Fixture::new();
+        let dir = if is_writable { fixture.path().to_owned() } else { fixture.path().join("missing") };
+        let store = LocalStore { incarnation: Incarnation(1), records: Arc::new(PeerRecords::load(&dir, 1)) };
+        let _n1 = Peers::start_on(&fixture.listeners[0], &fixture.config(N1), store).unwrap();
+        let config = fixture.config(N2);
+        assert_eq!(fixture.verdict_on(&config, &Hello { store: Some(7), ..new_hello(&config, 1) }).await, None);
+
+        let other_store = StoreClaim { store: Some(8), incarnation: Incarnation(2), process: 0 };
+        let expected = if is_writable { Err(Loss::OtherStore) } else { Ok(()) };
+        assert_eq!(PeerRecords::load(&dir, 1).admit(N2, other_store, &[], None), expected);
     }
 }
 

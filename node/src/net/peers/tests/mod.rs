@@ -5,6 +5,7 @@ mod traffic;
 
 use std::path::Path;
 
+use quorumscope_core::types::Incarnation;
 use quorumscope_harness::asynchronous::wait_until;
 use tokio::io::AsyncReadExt as _;
 use tokio::net::TcpStream;
@@ -132,7 +133,8 @@ fn new_hello(config: &ReplicaConfig, incarnation: u32) -> Hello {
 
 fn start_node(listener: std::net::TcpListener, config: &ReplicaConfig, hello: Hello) -> TestNode {
     listener.set_nonblocking(true).unwrap();
-    let (peers, inbox) = Peers::start_with_hello(TcpListener::from_std(listener).unwrap(), config, hello).unwrap();
+    let (peers, inbox) =
+        Peers::start_with_hello(TcpListener::from_std(listener).unwrap(), config, hello, Arc::default()).unwrap();
     TestNode { peers, inbox }
 }
 

@@ -5,7 +5,7 @@ use tokio::io::AsyncWriteExt as _;
 use tokio_tungstenite::tungstenite::Message;
 
 use super::*;
-use crate::net::peers::link::{QUEUE_BYTES, deliver};
+use crate::net::peers::link::{PingHeader, QUEUE_BYTES, deliver};
 
 #[tokio::test]
 async fn bidirectional_payloads_arrive_intact_and_in_order() {
@@ -205,7 +205,8 @@ async fn hellos_and_pings_carry_clock_readings() {
         sockets.push(socket);
     }
 
-    sockets[1].send(Message::Ping(postcard::to_allocvec(&future_reading).unwrap().into())).await.unwrap();
+    let ping = postcard::to_allocvec(&(PingHeader::default(), future_reading)).unwrap();
+    sockets[1].send(Message::Ping(ping.into())).await.unwrap();
     // The first review accepts readings of any age, so wait until both have arrived.
     while !matches!(futures_util::StreamExt::next(&mut sockets[1]).await.unwrap().unwrap(), Message::Pong(_)) {}
     wait_until(async || n1.peer_info(n3).connected).await;

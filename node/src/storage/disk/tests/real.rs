@@ -7,10 +7,10 @@ use quorumscope_core::storage::{DiskImage, Write};
 use quorumscope_core::types::{Incarnation, LogIndex, NodeId, Term};
 
 use super::{
-    IncrementalState, RandomHardState, append_write, empty_write, formatted_image, last_position, random_batch,
-    snapshot_write, test_settings, without_incarnation,
+    IncrementalState, RandomHardState, append_write, command_entry, empty_write, formatted_image, last_position,
+    random_batch, snapshot_write, test_settings, without_incarnation,
 };
-use crate::storage::disk::{DiskSettings, DiskStore, NEWEST_FORMAT, OLDEST_FORMAT};
+use crate::storage::disk::{DiskSettings, DiskStore, NEWEST_FORMAT, OLDEST_FORMAT, RepairRejection};
 use crate::storage::store::{Store, StoreError};
 
 type RaftStore = DiskStore<HardState>;
@@ -45,6 +45,27 @@ fn check_restarts_recover_writes<H: RandomHardState>() {
 fn reopen_recovers_full_and_incremental_hard_state() {
     check_restarts_recover_writes::<HardState>();
     check_restarts_recover_writes::<IncrementalState>();
+}
+
+/// The store has entry 1, and had acknowledged entry 3 in term 2.
+#[test]
+fn refill_needs_acknowledged_entries_and_spends_vote() {
+    let image_of = |node: u32, last_index: u64| {
+        let log = (1..=last_index).map(|index| command_entry(index, Term(2), vec![7])).collect();
+        let hard = HardState { current_term: Term(node.into()).max(Term(2)), ..HardState::default() };
+        DiskImage { log, hard, ..formatted_image(node) }
+    };
+    let dir = tempfile::tempdir().unwrap();
+    let settings = test_settings(dir.path());
+    RaftStore::init(&settings, &image_of(1, 1)).unwrap();
+    let acknowledged = LogBase { index: LogIndex(3), term: Term(2) };
+
+    let rejected = RaftStore::refill(&settings, acknowledged, image_of(2, 2));
+    assert!(matches!(rejected, Err(StoreError::RepairRejected(RepairRejection::Behind(_)))), "{rejected:?}");
+    RaftStore::refill(&settings, acknowledged, image_of(3, 3)).unwrap();
+    let repaired = open_image(&settings).unwrap();
+    assert_eq!(repaired.log, image_of(3, 3).log);
+    assert_eq!((repaired.hard.current_term, repaired.hard.voted_for), (Term(3), Some(NodeId(1))));
 }
 
 #[test]

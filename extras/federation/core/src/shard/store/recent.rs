@@ -10,6 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::OnceLock;
 
 use quorumscope_core::internal::paged::PagedMap;
+use quorumscope_core::machine::InvalidSnapshot;
 use quorumscope_core::machine::kv::{
     Action, HISTORY_BYTES, History, HistoryEvent, HistoryEventKind, Item, ListRequest, RESTORE_REVISION_GAP,
     SAVED_HISTORY_BYTES, SavedHistory, Update,
@@ -56,7 +57,7 @@ impl Hash for Recent {
 
 impl Recent {
     pub(super) fn for_snapshot(&self, settings: &Settings) -> Self {
-        let history = self.history.save(history_share(SAVED_HISTORY_BYTES, settings)).into();
+        let history = self.history.copy_newest(history_share(SAVED_HISTORY_BYTES, settings));
         Self { history, deadlines: self.deadlines.clone(), sources: self.sources.clone(), ..Self::default() }
     }
 }
@@ -132,18 +133,26 @@ impl Store {
 
     pub(in crate::shard) fn snapshot_trailer(&self, settings: &Settings) -> Trailer {
         Trailer {
-            history: self.history().save(history_share(SAVED_HISTORY_BYTES, settings)),
+            history: self.history().save(history_share(SAVED_HISTORY_BYTES, settings), &|key| self.stored_bytes(key)),
             deadlines: self.recent.deadlines.iter().map(|(slot_key, deadline)| (slot_key.clone(), *deadline)).collect(),
             sources: self.recent.sources.clone(),
         }
     }
 
-    pub(in crate::shard) fn apply_trailer(&mut self, Trailer { history, deadlines, sources }: Trailer) {
-        self.recent.history = history.into();
+    pub(in crate::shard) fn apply_trailer(&mut self, trailer: Trailer) -> Result<(), InvalidSnapshot> {
+        let Trailer { history, deadlines, sources } = trailer;
+        let history = History::restore(history, &|key| self.stored_bytes(key))?;
+        self.recent.history = history;
         self.recent.sources = sources;
         for (slot_key, deadline) in deadlines {
             self.set_deadline(&slot_key, Some(deadline));
         }
+        Ok(())
+    }
+
+    /// The value that a snapshot holds for a key, whether or not the group serves its slot.
+    fn stored_bytes(&self, key: &str) -> Option<&[u8]> {
+        Some(&self.keys.get(&(Slot::of_key(key), key.to_owned()))?.bytes)
     }
 
     pub(super) fn deadline(&self, slot_key: &SlotKey) -> Option<WallTime> {

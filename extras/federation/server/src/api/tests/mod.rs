@@ -41,6 +41,10 @@ impl TestDaemon for GroupDaemon {
         Self::start(config).await
     }
 
+    async fn failure(&mut self) -> String {
+        Self::failure(self).await
+    }
+
     async fn stop(self) {
         self.stop().await;
     }

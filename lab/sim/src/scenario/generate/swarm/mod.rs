@@ -5,8 +5,12 @@
 //!
 //! This module draws a plan, has the parent module schedule it, and adds the faults that a plan cannot express.
 //! `settings` draws the settings, `ending` the fault-free period, and `driver` the load on the nodes' drivers.
-//! `power_loss` crashes all nodes at once, and `wrong_clocks` corrects wall clocks at a restart.
+//! `power_loss` crashes all nodes at once, and `wrong_clocks` corrects wall clocks at a restart. `bandwidth` limits
+//! the links.
 
+mod bandwidth;
+#[cfg(test)]
+mod bandwidth_tests;
 mod driver;
 mod ending;
 mod power_loss;
@@ -22,6 +26,7 @@ use quorumscope_core::protocol::ReadConsistency;
 use quorumscope_core::rng::Rng;
 use quorumscope_core::types::{ClientId, NodeId, Time, TimeDelta};
 
+use self::bandwidth::LinkPlan;
 use self::ending::FaultFreePlan;
 use self::power_loss::PowerLoss;
 use super::{fault_free_at, schedule_faults};
@@ -42,6 +47,19 @@ const NORMAL_CASE_KINDS: [&str; 5] = ["request", "answer", "append-entries", "pr
 
 /// Completes a scenario that has only its protocol, nodes, seed, rules and minimum length.
 pub(super) fn generate(scenario: Scenario, full_plan: &FaultPlan) -> Scenario {
+    match LinkPlan::draw(scenario.seed) {
+        LinkPlan::Unlimited => generate_faults(scenario, full_plan),
+        LinkPlan::Limited(bandwidth) => {
+            let mut scenario = generate_faults(scenario, full_plan);
+            bandwidth::limit_links(&mut scenario, bandwidth);
+            scenario
+        }
+        LinkPlan::Bulk => bandwidth::generate_swarm_bulk(scenario),
+    }
+}
+
+/// Adds a subset of the plan's faults, a load and settings.
+fn generate_faults(scenario: Scenario, full_plan: &FaultPlan) -> Scenario {
     let rng = &mut Rng::new(scenario.seed, RNG_STREAM);
     let faults_end = fault_free_at(&scenario);
     let outage = if one_in(rng, 4) { Some(random_voter(&scenario, rng)) } else { None };

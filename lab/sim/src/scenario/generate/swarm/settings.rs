@@ -21,9 +21,13 @@ const PRESET_RNG_STREAM: u64 = 0x_9A9E;
 /// Selects the paper's preset for a quarter of the seeds. It applies to the plan, because the generator chooses reads
 /// and faults that suit the settings.
 pub(super) fn draw_preset(settings: &mut Settings, protocol: ProtocolName, seed: u64) {
-    if one_in(&mut Rng::new(seed, PRESET_RNG_STREAM), 4) {
+    if uses_preset(seed) {
         settings.use_paper_preset(protocol);
     }
+}
+
+pub(super) fn uses_preset(seed: u64) -> bool {
+    one_in(&mut Rng::new(seed, PRESET_RNG_STREAM), 4)
 }
 
 /// Draws the cluster's settings. In two thirds of the runs, about a third of the nodes then get their own.

@@ -25,7 +25,7 @@ fn swarm_scenarios_round_trip_through_links() {
 #[test]
 fn every_subset_of_faults_occurs() {
     let mut subsets = std::collections::BTreeSet::new();
-    for seed in 0..400 {
+    for seed in 0..2_000 {
         let scenario = swarm_scenario(ProtocolName::Pbft, 4, seed);
         let commands = || scenario.steps.iter().filter_map(|step| step.command.as_ref());
         subsets.insert([

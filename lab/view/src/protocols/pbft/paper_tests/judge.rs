@@ -331,7 +331,9 @@ impl PbftStep<'_> {
                 self.stored_pre_prepare(operand_at(1)).map(target_operands).as_ref() == Some(operands)
             }
             // A replica that accepts a second digest forgets its certificate, although that stays on disk.
-            "committed.prepared" if is_off(Rule::PbftOneDigestPerSlot) => self.is_reported("committed.quorum"),
+            "committed.prepared" if is_off(Rule::PbftOneDigestPerSlot) => {
+                step.evaluations_of("committed.quorum").any(|quorum| quorum.operands.first() == operands.first())
+            }
             "committed.prepared" => self.stored_slot(operand_at(0)).is_some_and(|slot| {
                 let has_pre_prepare = slot.accepted.is_some_and(|(subject, _)| subject.view == after.view);
                 slot.prepared.is_some() || (has_pre_prepare && is_off(Rule::PbftCommitAfterPrepared))

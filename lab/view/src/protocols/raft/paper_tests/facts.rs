@@ -139,7 +139,8 @@ pub(super) fn append_in(message: &Message) -> Option<&AppendEntries> {
         | Message::InstallSnapshotReply(_)
         | Message::ReadIndex(_)
         | Message::ReadIndexReply(_)
-        | Message::TimeoutNow(_) => None,
+        | Message::TimeoutNow(_)
+        | Message::KeepAlive(_) => None,
     }
 }
 

@@ -156,7 +156,15 @@ fn check_unsimulated_inputs(harness: &mut Harness) {
     };
     let install = |index, total| {
         let meta = SnapshotMeta { index: LogIndex(index), ..meta.clone() };
-        let install = InstallSnapshot { term: Term(1), meta, total, offset: 0, data: bytes::Bytes::new(), round: 1 };
+        let install = InstallSnapshot {
+            term: Term(1),
+            meta,
+            total,
+            checksum: None,
+            offset: 0,
+            data: bytes::Bytes::new(),
+            round: 1,
+        };
         Message::InstallSnapshot(Box::new(install))
     };
     let vote = Message::RequestVoteReply(RequestVoteReply { term: Term(1), vote_granted: true });
