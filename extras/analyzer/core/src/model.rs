@@ -148,7 +148,8 @@ pub struct Leadership {
     pub leader: LaneId,
     /// The time at which the member became leader.
     pub from: Timestamp,
-    /// The time at which the member stopped leading; `None` if it is still leader at the end of the input.
+    /// The time of the first evidence that the member had stopped leading; `None` if it is still leader at the end of
+    /// the input. From here to the next leadership's `from`, the input shows no leader.
     pub until: Option<Timestamp>,
     /// Evidence that the member won the election.
     pub lines: Vec<LineId>,
@@ -342,6 +343,14 @@ impl Cause {
             Self::LoggedError => "logged error",
             Self::Unknown => "unknown",
         }
+    }
+
+    /// Whether the leader was working until it gave up its term. Otherwise the members notice the end with a delay.
+    pub(crate) fn is_orderly(self) -> bool {
+        matches!(
+            self,
+            Self::Shutdown | Self::Transfer | Self::ConfigurationChange | Self::Disrupted | Self::QuorumChanged
+        )
     }
 }
 

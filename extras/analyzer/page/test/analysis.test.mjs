@@ -135,6 +135,8 @@ test("each group of a multi-Raft server shows its own leaders", async ({ page })
     [1, 2, 3].map((server) => sample(`systems/nats/n${server}.log`)),
   );
   const first = await page.getByTestId("leaders").textContent();
+  expect(first).toContain("No leader for 7.7 s");
+  await expect(page.getByTestId("longest-outage")).toContainText("7.7 s");
   await page.getByTestId("groups").selectOption({ index: 1 });
   await page.getByTestId("leaders").filter({ hasNotText: first }).waitFor();
   expect(JSON.parse(await saved(page, "save-analysis")).other_groups.length > 0).toBeTruthy();

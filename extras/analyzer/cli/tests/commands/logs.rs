@@ -12,7 +12,7 @@ const LOGGED_STALL_DURATION: Duration = Duration::from_millis(500);
 
 const MAX_ATTEMPTS: usize = 5;
 
-fn analyze_logs(cluster: &Cluster) -> Value {
+pub fn analyze_logs(cluster: &Cluster) -> Value {
     let mut command = cluster.cli_command("analyze --json");
     let output = command.args(cluster.nodes().into_iter().map(|node| cluster.sandbox.log_path(node))).output();
     serde_json::from_slice(&output.expect("the program starts").stdout).expect("an analysis")

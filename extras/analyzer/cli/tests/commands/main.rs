@@ -1,6 +1,7 @@
 //! Tests of `analyze`, `watch` and `trace convert`. They need an executable with the feature `analyzer`.
 
 mod logs;
+mod outages;
 mod verdicts;
 
 use std::fs::{self, File};

@@ -7,6 +7,7 @@ use quorumscope_lab::text::pluralize;
 use super::advice::{advice_for_finding, confirmation_advice, missing_log_advice};
 use super::cluster::{Cluster, UNNAMED_WRITER};
 use super::detail::Detail;
+use super::downtime::Downtimes;
 use super::event::{Event, EventKind, Failure, MemberIndex, Priority};
 use super::graph::PartitionSides;
 use super::incident::{Incident, MAX_DETECTION_TIME, MAX_SCANNED_EVENTS};
@@ -16,8 +17,8 @@ use super::servers::ServerEvent;
 use super::stamp::SECOND;
 use super::system::System;
 use super::votes::{sort_causes_first, voter_changes};
-use super::{cause, coverage, impairments, leaderless, roles, warnings};
-use crate::time::format_duration;
+use super::{cause, coverage, impairments, leaderless, outage, roles, warnings};
+use crate::time::{format_duration, format_time_of_day};
 use crate::{
     Analysis, Arrow, Cause, Check, Ending, LaneId, Leadership, Line, LineId, Mark, MarkKind, Span, SpanKind, Timestamp,
     Value,
@@ -93,8 +94,9 @@ pub(super) fn build_analysis(cluster: &Cluster, analysis: &mut Analysis) {
 
     // The timeline.
     let mut quotes = Quotes::new(cluster);
-    let leaders = leaders::find_leaderships(cluster);
-    let exits = add_leaderships(cluster, &leaders, &mut quotes, analysis);
+    let downtimes = Downtimes::new(cluster);
+    let leaders = leaders::find_leaderships(cluster, &downtimes);
+    let exits = add_leaderships(cluster, &downtimes, &leaders, &mut quotes, analysis);
     roles::add_spans(cluster, &leaders, &exits, &mut quotes, analysis);
     for sync in cluster.events.iter().rev().filter(|event| event.kind == EventKind::SlowSync).take(MAX_MARKS) {
         let start = (sync.at - sync.duration).max(analysis.begin);
@@ -153,6 +155,7 @@ fn fault_span(member: MemberIndex, from: Timestamp, until: Timestamp, text: Stri
 /// Adds the leaderships to the analysis. Returns the times at which leaders were found to have exited.
 fn add_leaderships(
     cluster: &Cluster,
+    downtimes: &Downtimes,
     leaders: &[LeaderTerm],
     quotes: &mut Quotes,
     analysis: &mut Analysis,
@@ -170,13 +173,17 @@ fn add_leaderships(
     let mut exits = Vec::new();
     for (index, leadership) in leaders.iter().enumerate() {
         let mut ending = None;
+        let mut until = leadership.ended_at;
         if index >= first_diagnosed
             && let Some(ended_at) = leadership.ended_at
         {
             let successor = leaders.get(index + 1).filter(|successor| successor.incarnation == leadership.incarnation);
-            let incident = Incident::new(cluster, leadership, successor, ended_at);
-            let finding = cause::diagnose_leadership_end(&incident, lease);
-            ending = Some(record_finding(&incident, finding, &system, &mut exits, quotes, analysis));
+            let incident = Incident::new(cluster, downtimes, leadership, successor, ended_at);
+            let mut finding = cause::diagnose_leadership_end(&incident, lease);
+            let end = outage::first_evidence_of_end(&incident, &finding, ended_at);
+            explain_end_time(&mut finding, end, ended_at);
+            until = Some(end);
+            ending = Some(record_finding(&incident, finding, end, &system, &mut exits, quotes, analysis));
         }
 
         let lines = quotes.quote_all([leadership.evidence]);
@@ -184,7 +191,7 @@ fn add_leaderships(
             term: leadership.term,
             leader: lane_id(leadership.leader),
             from: leadership.started_at,
-            until: leadership.ended_at,
+            until,
             lines,
             ending,
         });
@@ -192,10 +199,25 @@ fn add_leaderships(
     exits
 }
 
-/// Converts a finding to an [`Ending`], and records its fault as either an exit or a span.
+/// Adds a sentence about the time `end` of a leadership if the explanation does not account for it.
+fn explain_end_time(finding: &mut cause::Finding, end: Timestamp, ended_at: Timestamp) {
+    match finding.cause {
+        Cause::QuorumLost if end < ended_at => {
+            finding.explanation += &format!(" The quorum was lost by {}.", format_time_of_day(end));
+        }
+        Cause::ProcessEnded if end == ended_at && finding.stopped_at.is_none() => {
+            finding.explanation += " No line shows when the process ended, so it may have led for less time.";
+        }
+        _ => {}
+    }
+}
+
+/// Converts a finding to an [`Ending`], and records its fault as either an exit or a span. `end` is the time at which
+/// the leadership ended.
 fn record_finding(
     incident: &Incident,
     finding: cause::Finding,
+    end: Timestamp,
     system: &System,
     exits: &mut Vec<LeaderExit>,
     quotes: &mut Quotes,
@@ -218,7 +240,7 @@ fn record_finding(
 
     if let Some(period) = finding.fault {
         if matches!(finding.cause, Cause::ProcessEnded | Cause::FatalError | Cause::DiskFull) {
-            exits.push(LeaderExit { leader: leadership.leader, at: period.start });
+            exits.push(LeaderExit { leader: leadership.leader, at: period.start.max(end) });
         } else {
             let start = period.start.max(analysis.begin);
             analysis.spans.push(fault_span(leadership.leader, start, period.end, period.label, lines.clone()));

@@ -2,13 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::FORMATS;
 use super::event::{Event, EventKind, MemberIndex, Priority, UNKNOWN_WRITER};
 use super::gather::{Collector, MAX_MEMBERS, NameTable, Source};
 use super::retime::MICROS_PER_LINE;
 use super::table::LogFormat;
 use super::warnings::Warnings;
 use super::writers::{self, MIN_UNIQUE_ID_LENGTH, resolve_to_id};
+use super::{EMBEDDED_ETCD_RAFT, FORMATS};
 use super::{announcements, mixed, wrapper};
 use crate::{Analysis, Lane, Level, Timestamp, time};
 
@@ -271,7 +271,7 @@ pub(super) fn assemble_cluster(mut collector: Collector, analysis: &mut Analysis
     cluster.sort_events();
     drop_duplicates(&mut cluster, sources, &lane_by_source, analysis);
 
-    let format_name = if cluster.embeds_etcd_raft() { "etcd-io/raft log" } else { cluster.format.name };
+    let format_name = if cluster.embeds_etcd_raft() { EMBEDDED_ETCD_RAFT } else { cluster.format.name };
     analysis.formats.push(format_name.to_owned());
     Some(cluster)
 }

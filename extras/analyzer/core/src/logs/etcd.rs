@@ -18,6 +18,7 @@ pub(super) const FORMAT: LogFormat = LogFormat {
     parse_members,
     // The leader checks its quorum once per election timeout, which is 1 s.
     steps_down_within_us: 1200 * MS,
+    timeout_spread_us: 1100 * MS,
     logs_silence: false,
     shortest_stall_us: 500 * MS,
     logs_vote_requests: true,

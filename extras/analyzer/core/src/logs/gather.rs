@@ -373,6 +373,13 @@ impl Collector {
             return;
         }
         let mergeable = &mut self.sources[event.source].mergeable_events;
+        // A connection that closes, opens and closes again may belong to two exits of the peer.
+        let is_closure = |event: &Event| event.kind == EventKind::PeerUnreachable && event.failure == Failure::Closed;
+        let is_reopened = |closed: &Event, opened: &Event| {
+            is_closure(closed) && opened.kind == EventKind::PeerConnected && closed.peer == opened.peer
+        };
+        mergeable
+            .retain(|&index| !is_reopened(&self.events[index], &event) && !is_reopened(&event, &self.events[index]));
         if event.kind.sets_role() {
             mergeable.clear();
         } else if event.kind.merge_window().is_some() && mergeable.len() < MAX_MERGEABLE {

@@ -20,6 +20,7 @@ pub(super) const FORMAT: LogFormat = LogFormat {
     parse_members,
     // The leader's lease is never longer than the followers' timeout.
     steps_down_within_us: 250 * MS,
+    timeout_spread_us: super::incident::TIMEOUT_SPREAD,
     // After three leases that line is logged at DEBUG, so a leader that resumes from a pause steps down without it.
     logs_silence: true,
     shortest_stall_us: 500 * MS,

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::cluster::Cluster;
 use super::detail::Detail;
+use super::downtime::{Downtime, Downtimes};
 use super::event::{Event, EventKind, Failure, MAX_MERGE_WINDOW, MemberIndex};
 use super::leaders::LeaderTerm;
 use super::stamp::{MS, SECOND};
@@ -15,7 +16,7 @@ pub(super) const MAX_DETECTION_TIME: i64 = 12 * SECOND;
 /// The maximum delay of evidence after the leader is lost: hashicorp/raft's requests time out after 10 s.
 const MAX_EVIDENCE_DELAY: i64 = 15 * SECOND;
 /// The followers of one leader time out within this interval of each other.
-const TIMEOUT_SPREAD: i64 = 3 * SECOND;
+pub(super) const TIMEOUT_SPREAD: i64 = 3 * SECOND;
 /// The tolerance for residual clock skew and normal message latency.
 pub(super) const CLOCK_TOLERANCE: i64 = 100 * MS;
 /// The maximum number of events that a query scans in each direction, so that a flood of lines is not quadratic.
@@ -24,6 +25,7 @@ pub(super) const MAX_SCANNED_EVENTS: usize = 1000;
 /// The end of one leadership, with its key lines and times.
 pub(super) struct Incident<'a> {
     pub cluster: &'a Cluster,
+    pub downtimes: &'a Downtimes<'a>,
     pub leadership: &'a LeaderTerm<'a>,
     /// The next leadership.
     pub successor: Option<&'a LeaderTerm<'a>>,
@@ -43,6 +45,7 @@ pub(super) struct Incident<'a> {
 impl<'a> Incident<'a> {
     pub fn new(
         cluster: &'a Cluster,
+        downtimes: &'a Downtimes<'a>,
         leadership: &'a LeaderTerm<'a>,
         successor: Option<&'a LeaderTerm<'a>>,
         ended_at: Timestamp,
@@ -92,6 +95,7 @@ impl<'a> Incident<'a> {
 
         Self {
             cluster,
+            downtimes,
             leadership,
             successor,
             leader: leadership.leader,
@@ -152,6 +156,27 @@ impl<'a> Incident<'a> {
     /// Returns the line in which the leader stepped down after losing its quorum.
     pub fn step_down_line(&self) -> Option<&'a Event> {
         self.leadership.end_line.filter(|end| end.kind == EventKind::SteppedDown)
+    }
+
+    /// Returns the leader's latest line before `at` that lists the voters.
+    pub fn voter_list_at(&self, at: Timestamp) -> Option<&'a Event> {
+        self.cluster.events_before(self.leader, at).take(MAX_SCANNED_EVENTS).find(|event| !event.voters.is_empty())
+    }
+
+    /// Returns the voters that the leader listed last before `at`, or else all members.
+    pub fn voters_at(&self, at: Timestamp) -> Vec<MemberIndex> {
+        match self.voter_list_at(at) {
+            Some(list) => list.voters.to_vec(),
+            None => (0..self.cluster.members.len()).collect(),
+        }
+    }
+
+    /// Returns the downtime of `follower` at the leader's `step_down`. If only its restart shows that, the follower
+    /// counts as down unless some leader was elected in the meantime.
+    pub fn downtime_at_step_down(&self, follower: MemberIndex, step_down: &Event) -> Option<Downtime<'a>> {
+        let downtime = self.downtimes.find(follower, step_down.at)?;
+        let outlasts_outage = self.successor.is_some_and(|successor| successor.started_at < downtime.until);
+        (downtime.is_observed() || !outlasts_outage).then_some(downtime)
     }
 
     /// Whether the leader's log starts before the leader change. A quiet log can end long before its process does.

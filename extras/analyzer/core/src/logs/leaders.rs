@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 
 use super::cluster::Cluster;
 use super::detail::Detail;
+use super::downtime::Downtimes;
 use super::event::{Event, EventKind, Failure, MemberIndex};
 use super::incident::{CLOCK_TOLERANCE, MAX_DETECTION_TIME, MAX_SCANNED_EVENTS};
 use super::leaderless;
@@ -37,7 +38,8 @@ pub(super) struct LeaderTerm<'a> {
     pub evidence: &'a Event,
     /// The leader's first own line showing that it is no longer leader.
     pub end_line: Option<&'a Event>,
-    /// `None` if the member is still leader at the end of the input.
+    /// The time by which the leadership had certainly ended; `outage` looks for earlier evidence. `None` if the member
+    /// is still leader at the end of the input.
     pub ended_at: Option<Timestamp>,
 }
 
@@ -57,7 +59,7 @@ impl<'a> LeaderTerm<'a> {
 }
 
 /// Returns the leaderships, ordered by term.
-pub(super) fn find_leaderships(cluster: &Cluster) -> Vec<LeaderTerm<'_>> {
+pub(super) fn find_leaderships<'a>(cluster: &'a Cluster, downtimes: &Downtimes) -> Vec<LeaderTerm<'a>> {
     let mut leaders = leaders_with_terms(cluster);
     let limit = leaders.len() + MAX_LEADERS_WITHOUT_TERM;
     for event in &cluster.events {
@@ -74,7 +76,7 @@ pub(super) fn find_leaderships(cluster: &Cluster) -> Vec<LeaderTerm<'_>> {
     {
         extend_to_log_start(cluster, first);
     }
-    set_end_times(cluster, &mut leaders);
+    set_end_times(cluster, downtimes, &mut leaders);
     leaders
 }
 
@@ -126,7 +128,7 @@ fn extend_to_log_start(cluster: &Cluster, leadership: &mut LeaderTerm) {
 }
 
 /// Determines when each leadership ended, from the last to the first.
-fn set_end_times<'a>(cluster: &'a Cluster, leaders: &mut [LeaderTerm<'a>]) {
+fn set_end_times<'a>(cluster: &'a Cluster, downtimes: &Downtimes, leaders: &mut [LeaderTerm<'a>]) {
     let mut successor_start: Option<Timestamp> = None;
     let mut next_start_by_member = BTreeMap::new();
     for leadership in leaders.iter_mut().rev() {
@@ -150,11 +152,17 @@ fn set_end_times<'a>(cluster: &'a Cluster, leaders: &mut [LeaderTerm<'a>]) {
         }
 
         let logged_end = [leadership.end_line.map(|line| line.at), successor_start].into_iter().flatten().min();
-        let end =
-            logged_end.or_else(|| exit_time(cluster, leadership)).or_else(|| abandonment_time(cluster, leadership));
+        let end = logged_end.map(|end| early_exit_time(downtimes, leadership, end).unwrap_or(end));
+        let end = end.or_else(|| exit_time(cluster, leadership)).or_else(|| abandonment_time(cluster, leadership));
         leadership.ended_at = end.map(|end| end.max(leadership.started_at));
         successor_start = Some(leadership.started_at);
     }
+}
+
+/// Returns the time of the leader's exit if that was so long before `end` that a diagnosis at `end` would miss it.
+fn early_exit_time(downtimes: &Downtimes, leadership: &LeaderTerm, end: Timestamp) -> Option<Timestamp> {
+    let exit = downtimes.abrupt_exit(leadership.leader, leadership.started_at, end)?;
+    (end - exit.at > MAX_DETECTION_TIME).then_some(exit.at)
 }
 
 /// Leaderships by incarnation, term and leader.

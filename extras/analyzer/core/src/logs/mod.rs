@@ -6,8 +6,9 @@
 //!
 //! At the end of the input, `writers` and `mixed` attribute lines to members, `cluster` joins the files, `complete`
 //! infers missing fields from neighbouring lines, and `clocks` corrects clock skew. Then `leaders` finds the
-//! leaderships, `cause` explains why each ended, `leaderless` explains a missing leader, and `roles` and `build`
-//! assemble the analysis. `servers` covers the servers that use neither etcd's nor HashiCorp's Raft library.
+//! leaderships, `downtime` the stopped members, `cause` explains why each leadership ended and `outage` when,
+//! `leaderless` explains a missing leader, and `roles` and `build` assemble the analysis. `servers` covers the servers
+//! that use neither etcd's nor HashiCorp's Raft library.
 //!
 //! Below the tables, `warnings` keeps every other warning and error. `impairments` explains stuck members, and
 //! `coverage` states what the logs cannot show.
@@ -21,6 +22,7 @@ mod cluster;
 mod complete;
 mod coverage;
 mod detail;
+mod downtime;
 mod etcd;
 mod event;
 mod excerpt;
@@ -36,6 +38,7 @@ mod leaderless;
 mod leaders;
 mod lines;
 mod mixed;
+mod outage;
 mod paste;
 mod persistence;
 mod quorumscope;
@@ -78,6 +81,14 @@ const FORMATS: [&LogFormat; 9] = [
     &servers::NATS,
     &servers::RABBITMQ,
 ];
+
+/// The name of the format of another server that uses etcd's Raft library.
+const EMBEDDED_ETCD_RAFT: &str = "etcd-io/raft log";
+
+/// Whether `name`, an entry of [`Analysis::formats`], is that of a server's log.
+pub(crate) fn is_format_name(name: &str) -> bool {
+    name == EMBEDDED_ETCD_RAFT || FORMATS.iter().any(|format| format.name == name)
+}
 
 /// Reads the logs of one cluster's members.
 ///

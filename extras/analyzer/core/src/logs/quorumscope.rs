@@ -15,6 +15,7 @@ pub(super) const FORMAT: LogFormat = LogFormat {
     parse_members: |_| Vec::new(),
     // The leader checks its quorum once per maximum election timeout, which is 300 ms.
     steps_down_within_us: 600 * MS,
+    timeout_spread_us: 200 * MS,
     shortest_stall_us: 100 * MS,
     logs_vote_requests: false,
     followers_name_leaders: true,

@@ -21,7 +21,8 @@ impl RoleChange<'_> {
     }
 }
 
-/// Adds the role spans. `exits` are the times at which peers found that a leader's process had exited.
+/// Adds the role spans. `exits` are the times at which peers found that a leader's process had exited. `analysis` must
+/// have its leaders.
 pub(super) fn add_spans(
     cluster: &Cluster,
     leaders: &[LeaderTerm],
@@ -33,7 +34,8 @@ pub(super) fn add_spans(
         let mut changes = vec![RoleChange::inferred(analysis.begin, SpanKind::Unknown, None)];
         // Such a log shows too few changes of role to say how long any role lasted.
         let lacks_info_lines = cluster.lacks_info_lines(member);
-        for leadership in leaders.iter().filter(|leadership| leadership.leader == member) {
+        let leaderships = leaders.iter().zip(&analysis.leaders);
+        for (leadership, reported) in leaderships.filter(|(leadership, _)| leadership.leader == member) {
             if lacks_info_lines && leadership.is_win_logged {
                 let at = (leadership.started_at - 1).max(analysis.begin);
                 changes.push(RoleChange::inferred(at, SpanKind::Candidate, leadership.term));
@@ -52,7 +54,7 @@ pub(super) fn add_spans(
             if let Some(exit) = exit {
                 changes.push(RoleChange::inferred(exit.at, SpanKind::Down, None));
             } else if lacks_info_lines || leadership.end_line.is_none_or(|end_line| end_line.at > ended_at) {
-                changes.push(RoleChange::inferred(ended_at, SpanKind::Unknown, None));
+                changes.push(RoleChange::inferred(reported.until.unwrap_or(ended_at), SpanKind::Unknown, None));
             }
         }
 

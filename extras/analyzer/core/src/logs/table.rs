@@ -36,6 +36,8 @@ pub(super) struct LogFormat {
     /// With default settings, the maximum time from a follower's timeout until a running but partitioned leader steps
     /// down.
     pub steps_down_within_us: i64,
+    /// With default settings, the maximum time between the timeouts of two followers that lose their leader together.
+    pub timeout_spread_us: i64,
     /// Whether a running leader logs the unresponsive followers just before it steps down.
     pub logs_silence: bool,
     /// The shortest leader stall that can cause an election with default settings.

@@ -1,7 +1,10 @@
 //! Report sections for servers that run several groups: one summary line per group, then each group's leaders.
 
 use super::render::Block;
-use super::{changes_section, checks_section, leaderless_section, leaders_section, summary_paragraph};
+use super::{
+    changes_section, checks_section, leaderless_section, leaders_section, longest_outage, outage_summary,
+    summary_paragraph,
+};
 use crate::Analysis;
 
 /// The number of other groups whose leader changes are described in detail. A fault usually affects all groups alike.
@@ -10,6 +13,16 @@ const MAX_DETAILED: usize = 2;
 /// Returns the summary of each other group, prefixed with its name.
 pub(super) fn other_group_summaries(analysis: &Analysis) -> Vec<String> {
     analysis.other_groups.iter().map(summary_paragraph).collect()
+}
+
+/// Names the longest outage of the other groups, if it is longer than any of the first group.
+pub(super) fn longer_outage_note(analysis: &Analysis) -> Option<String> {
+    let longest_us = |group: &Analysis| longest_outage(group).map(|outage| outage.length_us);
+    let group = analysis.other_groups.iter().max_by_key(|group| longest_us(group))?;
+    if longest_us(group) <= longest_us(analysis) {
+        return None;
+    }
+    Some(prefix_with_group_name(group, &outage_summary(group)?))
 }
 
 /// Prefixes a summary with the name of its group.

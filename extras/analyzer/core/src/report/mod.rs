@@ -4,6 +4,7 @@
 
 mod groups;
 mod members;
+mod outages;
 mod render;
 mod unchanged;
 mod verdict;
@@ -12,13 +13,15 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 pub use self::members::{describe_impairment, describe_warning};
+pub use self::outages::{Outage, longest_outage, outage_summary, outages};
 use self::render::Block;
 pub use self::unchanged::stable_leader_notes;
+pub(crate) use self::unchanged::wait_for_first_leader_us;
 pub use self::verdict::check_summary;
 use quorumscope_lab::text::pluralize;
 
 use crate::time;
-use crate::{Analysis, Axis, Cause, Ending, LaneId, LaneKind, Leadership, LineId, MarkKind, Span, SpanKind};
+use crate::{Analysis, Axis, Cause, Ending, LaneId, LaneKind, Leadership, LineId, MarkKind, Span, SpanKind, Timestamp};
 
 /// The maximum number of rows in a table or list: about one screen.
 const MAX_ROWS: usize = 40;
@@ -127,6 +130,7 @@ fn summary_paragraph(analysis: &Analysis) -> String {
     if let Some(last) = analysis.leaders.last() {
         summarize_leaders(analysis, last, &mut sentences);
         summarize_causes(analysis, &mut sentences);
+        sentences.extend(outage_summary(analysis));
     } else if sentences.is_empty() {
         let passed_checks = analysis.checks.iter().filter(|check| check.holds == Some(true));
         sentences.extend(passed_checks.map(|check| format!("Holds: {}.", check.name)));
@@ -170,6 +174,7 @@ fn summary_paragraph(analysis: &Analysis) -> String {
     }
     if !analysis.other_groups.is_empty() {
         sentences.push(format!("The report also covers {}.", pluralize(analysis.other_groups.len(), "other group")));
+        sentences.extend(groups::longer_outage_note(analysis));
     }
 
     for sentence in &mut sentences {
@@ -330,11 +335,29 @@ fn leaders_section(analysis: &Analysis) -> Vec<Block> {
     }
     let mut rows = vec![header_row(&["term", "leader", "from", "led for", "ended by"])];
     let skipped = analysis.leaders.len().saturating_sub(MAX_ROWS);
-    rows.extend(analysis.leaders[skipped..].iter().map(|leadership| leader_row(analysis, leadership)));
+    let mut outages = outages(analysis).into_iter().skip_while(|outage| outage.next_leader < skipped).peekable();
+    for (index, leadership) in analysis.leaders.iter().enumerate().skip(skipped) {
+        if let Some(outage) = outages.next_if(|outage| outage.next_leader == index) {
+            rows.push(outage_row(analysis, outage.from, outage.is_certain, outage.format_length(), ""));
+        }
+        rows.push(leader_row(analysis, leadership));
+    }
+    if analysis.leaderless.is_some()
+        && analysis.axis != Axis::Step
+        && let Some(from) = analysis.leaders.last().and_then(|last| last.until)
+    {
+        let length = time::format_duration(analysis.end.saturating_sub(from));
+        rows.push(outage_row(analysis, from, analysis.coverage.is_empty(), length, "(the input ends)"));
+    }
 
     let mut blocks = vec![Block::Table(rows)];
     blocks.extend(omission_note(skipped, "earlier leader"));
     blocks
+}
+
+fn outage_row(analysis: &Analysis, from: Timestamp, is_certain: bool, length: String, ended_by: &str) -> Vec<String> {
+    let leader = if is_certain { "(no leader)" } else { "(no known leader)" };
+    vec![String::new(), leader.to_owned(), time::format(analysis.axis, from), length, ended_by.to_owned()]
 }
 
 fn leader_row(analysis: &Analysis, leadership: &Leadership) -> Vec<String> {

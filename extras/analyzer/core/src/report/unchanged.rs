@@ -35,9 +35,8 @@ pub(super) fn unnamed_leader_mark(analysis: &Analysis) -> Option<&Mark> {
 
 fn describe_long_election(analysis: &Analysis) -> Option<String> {
     let campaign = analysis.spans.iter().find(|span| matches!(span.kind, SpanKind::PreCandidate | SpanKind::Candidate));
-    let complaint = analysis.marks.iter().find(|mark| mark.text.ends_with("had no leader."));
     let elected_at = analysis.leaders.first()?.from;
-    let wait = complaint.map_or(0, |mark| elected_at.saturating_sub(mark.at));
+    let wait = wait_for_first_leader_us(analysis);
     if wait >= LONG_ELECTION_US {
         return Some(format!(
             "That leader appears {} after a member first logged that it had none.",
@@ -50,6 +49,12 @@ fn describe_long_election(analysis: &Analysis) -> Option<String> {
         return None;
     }
     Some(format!("The election took {}.", time::format_duration(length)))
+}
+
+/// The time from a member's first line about having no leader until the first leadership, or 0 without either.
+pub(crate) fn wait_for_first_leader_us(analysis: &Analysis) -> i64 {
+    let complaint = analysis.marks.iter().find(|mark| mark.text.ends_with("had no leader."));
+    complaint.zip(analysis.leaders.first()).map_or(0, |(mark, first)| first.from.saturating_sub(mark.at).max(0))
 }
 
 /// Points out a leader that needed no other vote, which is a fault if it was meant to join a cluster.

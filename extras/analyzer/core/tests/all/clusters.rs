@@ -59,6 +59,9 @@ fn etcd_faults_yield_cause_and_sides() {
 fn newer_versions_yield_true_leaders_and_causes() {
     for (run, known_causes) in [("etcd-3.7.1", 7), ("nats-2.15.1", 6), ("vault-2.0.1-warn", 4), ("seaweedfs-4.18", 0)] {
         let analysis = analyze(&load_directory(&format!("versions/{run}")));
+        // The truth for NATS is that of the metadata group.
+        let metadata_group = analysis.other_groups.iter().find(|group| group.group == "the metadata group");
+        let analysis = metadata_group.unwrap_or(&analysis).clone();
         let truth = load_json(&format!("versions/{run}/expected.json"));
         let truth = truth.as_array().unwrap();
         let leaders: Vec<_> = leader_rows(&analysis).into_iter().map(|row| row.leader).collect();
@@ -88,7 +91,8 @@ fn newer_versions_yield_true_leaders_and_causes() {
 #[test]
 fn nats_pause_is_the_same_in_every_group() {
     let analysis = analyze(&load_directory("versions/nats-2.15.1"));
-    assert_eq!(leader_rows(&analysis.other_groups[0])[2].ending, unconfirmed(Cause::Paused));
+    assert!(analysis.group.starts_with("stream "));
+    assert_eq!(leader_rows(&analysis)[2].ending, unconfirmed(Cause::Paused));
 }
 
 #[test]

@@ -7,6 +7,7 @@ mod excerpts;
 mod import;
 mod leads;
 mod omissions;
+mod outages;
 mod overreach;
 mod partial;
 mod pasted;

@@ -33,7 +33,8 @@ fn lasting_fault_is_reported_with_any_coverage() {
         let text = report_summary(&analyze(part));
         assert!(text.contains("a snapshot could not be") && text.contains(LASTING_PHRASE), "{text}");
     }
-    assert!(report_summary(&analyze(&files)).contains("Cause: process ended. ash logged"));
+    let summary = report_summary(&analyze(&files));
+    assert!(summary.contains("Cause: process ended.") && summary.contains(". ash logged"), "{summary}");
 }
 
 #[test]

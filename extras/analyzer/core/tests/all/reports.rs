@@ -8,7 +8,9 @@ use crate::{analyze, fault_logs, hashicorp_logs};
 fn report_starts_with_summary_and_cites_evidence() {
     let analysis = analyze(&fault_logs("etcd-3.4-slow-disk"));
     for report in [report::text(&analysis), report::markdown(&analysis)] {
-        assert!(report.starts_with("The leader changed once. The last leader was m2 in term 4. Cause: slow disk.\n"));
+        assert!(
+            report.starts_with("The leader changed once. The last leader was m2 in term 4. Cause: slow disk. There")
+        );
         assert!(report.contains("A disk sync on m1 took 3.1 s"));
         assert!(report.lines().any(|line| line.contains("slow-disk/m1.log:") && line.contains("slow fdatasync")));
         assert!(report.contains("Next: Look at etcd"));

@@ -13,12 +13,12 @@ fn analyze_lines(lines: &[&str], format_line: fn(&str, &str) -> String) -> Analy
     analyze(&[("paste.log".to_owned(), lines.iter().map(line).collect::<String>())])
 }
 
-fn mongodb_line(time: &str, text: &str) -> String {
+pub fn mongodb_line(time: &str, text: &str) -> String {
     let (id, attributes) = text.split_once(' ').unwrap();
     format!(r#"{{"t":{{"$date":"2026-03-01T10:00:{time}+00:00"}},"id":{id},"msg":"a b","attr":{{{attributes}}}}}"#)
 }
 
-fn ovsdb_line(time: &str, text: &str) -> String {
+pub fn ovsdb_line(time: &str, text: &str) -> String {
     format!("2026-03-01T10:00:{time}Z|00007|{text}")
 }
 
@@ -30,15 +30,15 @@ fn kafka_line(time: &str, text: &str) -> String {
     format!("[2026-03-01 10:00:{}] INFO {text} (org.apache.zookeeper.server.quorum.QuorumPeer)", time.replace('.', ","))
 }
 
-fn ceph_line(time: &str, text: &str) -> String {
+pub fn ceph_line(time: &str, text: &str) -> String {
     format!("2026-03-01T10:00:{time}+0000 7f1cab8466c0  1 {text}")
 }
 
-fn nats_line(time: &str, text: &str) -> String {
+pub fn nats_line(time: &str, text: &str) -> String {
     format!("[7] 2026/03/01 10:00:{time}000 {text}")
 }
 
-fn rabbitmq_line(time: &str, text: &str) -> String {
+pub fn rabbitmq_line(time: &str, text: &str) -> String {
     format!("2026-03-01 10:00:{time}000+00:00 [info] <0.410.0> {text}")
 }
 

@@ -32,6 +32,7 @@ pub fn Findings(props: &Props) -> Html {
         <section class="answer scrolls" aria-label={words::FINDINGS} tabindex="0">
             { group_selector(props) }
             <h2>{ words::headline(analysis) }</h2>
+            if let Some(summary) = report::outage_summary(analysis) { <p data-testid="longest-outage">{ summary }</p> }
             if !analysis.coverage.is_empty() { <p data-testid="coverage">{ &analysis.coverage }</p> }
             { for report::stable_leader_notes(analysis).into_iter().map(|trouble| html! { <p>{ trouble }</p> }) }
             <p class="quiet">{ words::input_summary(analysis) }</p>
@@ -231,6 +232,14 @@ fn leader_list(props: &Props) -> Html {
             <button disabled={target.is_none()} onclick={target.map(|position| dispatcher(&props.dispatch, Action::Select(Finding::Leader(position))))}>{ label }</button>
         }
     };
+    let mut items = Vec::new();
+    let outages = report::outages(&props.index.analysis);
+    for (position, leadership) in leaderships.iter().enumerate().take(end).skip(first) {
+        if let Some(outage) = outages.iter().find(|outage| outage.next_leader == position) {
+            items.push(html! { <li class="outage quiet">{ outage.describe() }</li> });
+        }
+        items.push(leader_item(props, position, leadership));
+    }
     html! {
         if !leaderships.is_empty() {
             <h3>{ words::LEADERS }</h3>
@@ -242,7 +251,7 @@ fn leader_list(props: &Props) -> Html {
                     { page_button(words::LATER, (end < leaderships.len()).then_some(end)) }
                 </div>
             }
-            <ol data-testid="leaders">{ for (first..end).map(|position| leader_item(props, position, &leaderships[position])) }</ol>
+            <ol data-testid="leaders">{ for items }</ol>
         }
     }
 }

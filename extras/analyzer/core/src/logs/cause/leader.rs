@@ -134,6 +134,7 @@ pub(super) fn diagnose_logged_error<'a>(incident: &Incident<'a>) -> Option<Findi
     finding.advice = Some(condition.map_or(FATAL_ERROR_ADVICE, |condition| condition.advice));
     if is_confirmed && group.origin.is_timed {
         finding.fault = Some(FaultPeriod { start: line.at, end: line.at, label: String::new() });
+        finding.stopped_at = Some(line.at);
     }
     Some(finding)
 }
@@ -362,6 +363,8 @@ pub(super) fn diagnose_process_exit<'a>(incident: &Incident<'a>) -> Option<Findi
         let fault = Some(FaultPeriod { start: closure.at.min(incident.onset), end: closure.at, label: String::new() });
         return Some(Finding {
             fault,
+            // Merged lines may begin before the leader's last start.
+            stopped_at: Some(if closure.at < last_alive_at - CLOCK_TOLERANCE { closure.last_at } else { closure.at }),
             ..Finding::new(Cause::ProcessEnded, is_confirmed, explanation, [Some(closure), restart])
         });
     }
@@ -412,7 +415,11 @@ pub(super) fn diagnose_stall<'a>(incident: &Incident<'a>) -> Option<Finding<'a>>
     let fault = Some(FaultPeriod { start: stall_start, end: stall.at, label: format!("stalled for {took}") });
     let is_confirmed = was_silent && !has_slow_sync;
     let lines = [Some(stall), incident.leadership.end_line];
-    Some(Finding { fault, ..Finding::new(Cause::Paused, is_confirmed, explanation, lines) })
+    Some(Finding {
+        fault,
+        stopped_at: Some(stall_start),
+        ..Finding::new(Cause::Paused, is_confirmed, explanation, lines)
+    })
 }
 
 /// Rule: a running leader soon notices a partition, so one that noticed nothing was paused.

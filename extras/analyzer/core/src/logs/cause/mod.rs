@@ -10,6 +10,7 @@ mod leader;
 mod partition;
 mod peers;
 
+pub(super) use self::peers::unobserved_exit_note;
 use super::advice::COMPLETE_LOGS_ADVICE;
 use super::detail::Detail;
 use super::event::{Event, EventKind, Failure, MemberIndex};
@@ -34,6 +35,8 @@ pub(super) struct Finding<'a> {
     pub explanation: String,
     pub lines: Vec<&'a Event>,
     pub fault: Option<FaultPeriod>,
+    /// The time by which a line shows the leader's process to have exited or stalled.
+    pub stopped_at: Option<Timestamp>,
     /// The member to investigate, if not the leader.
     pub suspect: Option<MemberIndex>,
     /// A slow fsync just before the leader change, even if the diagnosis does not depend on it.
@@ -66,6 +69,7 @@ impl<'a> Finding<'a> {
             explanation,
             lines,
             fault: None,
+            stopped_at: None,
             suspect: None,
             slow_sync: None,
             sides: None,

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use quorumscope_lab::text::pluralize;
 
 use super::Finding;
+use crate::logs::cluster::Cluster;
 use crate::logs::event::{Event, EventKind, Failure, MAX_MERGE_WINDOW, MemberIndex};
 use crate::logs::hints;
 use crate::logs::incident::{CLOCK_TOLERANCE, Incident, MAX_DETECTION_TIME, MAX_SCANNED_EVENTS};
@@ -16,14 +17,7 @@ use crate::{Cause, Timestamp};
 pub(super) fn diagnose_quorum_loss<'a>(incident: &Incident<'a>) -> Option<Finding<'a>> {
     let cluster = incident.cluster;
     let step_down = incident.step_down_line()?;
-    let voter_list = cluster
-        .events_before(incident.leader, step_down.at)
-        .take(MAX_SCANNED_EVENTS)
-        .find(|event| !event.voters.is_empty());
-    let voters: Vec<MemberIndex> = match voter_list {
-        Some(list) => list.voters.to_vec(),
-        None => (0..cluster.members.len()).collect(),
-    };
+    let voters = incident.voters_at(step_down.at);
 
     let mut exited_followers = Vec::new();
     let mut refusing_followers = Vec::new();
@@ -44,12 +38,13 @@ pub(super) fn diagnose_quorum_loss<'a>(incident: &Incident<'a>) -> Option<Findin
 
     let summary =
         format!("{} stepped down at {} without a quorum", incident.leader_name, format_time_of_day(step_down.at));
+    let doubt = unobserved_exit_note(cluster, &exit_lines);
     let lines = exit_lines.into_iter().chain(slow_syncs.iter().copied()).chain([step_down]).map(Some);
 
     let exits_break_quorum = !exited_followers.is_empty() && 2 * exited_followers.len() >= voters.len();
     if exits_break_quorum {
-        let is_confirmed = exited_followers.iter().all(|&follower| cluster.has_log(follower));
-        let explanation = format!("{summary}: {} had exited.", cluster.join_names(exited_followers));
+        let is_confirmed = doubt.is_empty() && exited_followers.iter().all(|&follower| cluster.has_log(follower));
+        let explanation = format!("{summary}: {} had exited.{doubt}", cluster.join_names(exited_followers));
         return Some(Finding::new(Cause::QuorumLost, is_confirmed, explanation, lines));
     }
 
@@ -59,7 +54,7 @@ pub(super) fn diagnose_quorum_loss<'a>(incident: &Incident<'a>) -> Option<Findin
         .filter(|event| event.kind == EventKind::PeerSilent && event.last_at > step_down.at - SECOND);
     let silent_followers = BTreeSet::from_iter(silences.filter_map(|event| event.peer));
     let refusals_explain_silence = (1..=refusing_followers.len()).contains(&silent_followers.len());
-    if voter_list.is_none() && incident.successor.is_none() && refusals_explain_silence {
+    if incident.voter_list_at(step_down.at).is_none() && incident.successor.is_none() && refusals_explain_silence {
         let explanation = format!("{summary}: {} refused its connections.", cluster.join_names(refusing_followers));
         return Some(Finding::new(Cause::QuorumLost, false, explanation, lines));
     }
@@ -73,6 +68,16 @@ pub(super) fn diagnose_quorum_loss<'a>(incident: &Incident<'a>) -> Option<Findin
     Some(Finding::new(Cause::SlowDisk, false, explanation, lines))
 }
 
+/// Returns a sentence, with a leading space, about those of `exit_lines` that are only restarts. Empty if none is.
+pub(in crate::logs) fn unobserved_exit_note(cluster: &Cluster, exit_lines: &[&Event]) -> String {
+    let restarts = exit_lines.iter().filter(|line| line.kind == EventKind::Started);
+    let names = cluster.join_names(restarts.map(|line| line.writer));
+    if names.is_empty() {
+        return String::new();
+    }
+    format!(" For {names}, the only evidence is a log that breaks off and resumes with a start.")
+}
+
 /// Returns the line showing that `follower` had exited by the time of the leader's `step_down`.
 fn find_exit<'a>(incident: &Incident<'a>, follower: MemberIndex, step_down: &Event) -> Option<&'a Event> {
     let cluster = incident.cluster;
@@ -82,6 +87,13 @@ fn find_exit<'a>(incident: &Incident<'a>, follower: MemberIndex, step_down: &Eve
         return last_role_change;
     }
 
+    let downtime = incident.downtime_at_step_down(follower, step_down);
+    find_recent_closure(incident, follower, step_down).or(downtime.map(|downtime| downtime.line))
+}
+
+/// Returns the leader's line about a closed connection to `follower` shortly before its `step_down`.
+fn find_recent_closure<'a>(incident: &Incident<'a>, follower: MemberIndex, step_down: &Event) -> Option<&'a Event> {
+    let cluster = incident.cluster;
     let next_line = cluster.events_since(follower, step_down.at - SECOND).next();
     let is_running =
         next_line.is_some_and(|line| line.kind != EventKind::Started && line.at < step_down.at + MAX_DETECTION_TIME);

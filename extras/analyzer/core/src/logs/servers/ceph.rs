@@ -31,6 +31,7 @@ pub(in crate::logs) const FORMAT: LogFormat = LogFormat {
         rules: &[
             rules::diagnose_removal,
             rules::diagnose_shutdown,
+            rules::diagnose_quorum_loss,
             diagnose_quorum_change,
             rules::diagnose_restart,
             rules::diagnose_stall,

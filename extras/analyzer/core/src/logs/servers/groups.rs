@@ -14,7 +14,7 @@ use crate::logs::cluster::Cluster;
 use crate::logs::event::{Event, EventKind};
 use crate::logs::incident::{MAX_DETECTION_TIME, MAX_SCANNED_EVENTS};
 use crate::logs::{build, complete};
-use crate::{Analysis, Cause, LaneId, LineId, Mark, MarkKind, Timestamp};
+use crate::{Analysis, Cause, LaneId, LineId, Mark, MarkKind, Timestamp, report};
 
 /// The maximum number of groups that get an analysis. Each needs a copy of the server-wide lines.
 const MAX_ANALYZED_GROUPS: usize = 24;
@@ -51,9 +51,14 @@ pub(in crate::logs) fn analyze_groups(mut cluster: Cluster, state: &ParserState,
     share_pauses(&mut analyses);
 
     // The group that most needs attention contains the others.
-    analyses.sort_by_key(|analysis| {
+    analyses.sort_by_cached_key(|analysis| {
         let is_violated = analysis.checks.iter().any(|check| check.holds == Some(false));
-        (!is_violated, analysis.leaderless.is_none(), Reverse(analysis.leaders.len()))
+        (
+            !is_violated,
+            analysis.leaderless.is_none(),
+            Reverse(longest_time_without_leader(analysis)),
+            Reverse(analysis.leaders.len()),
+        )
     });
     let mut main_analysis = analyses.remove(0);
 
@@ -89,6 +94,13 @@ pub(in crate::logs) fn analyze_groups(mut cluster: Cluster, state: &ParserState,
         ));
     }
     main_analysis
+}
+
+/// Returns the longest time without a leader in microseconds, including those at both ends of the input.
+fn longest_time_without_leader(analysis: &Analysis) -> i64 {
+    let ended = report::longest_outage(analysis).map_or(0, |outage| outage.length_us);
+    let lasting = analysis.leaderless.as_ref().map_or(0, |leaderless| analysis.end - leaderless.since);
+    ended.max(lasting).max(report::wait_for_first_leader_us(analysis))
 }
 
 /// Builds the analysis of the group `name`, whose events `cluster` holds.

@@ -33,7 +33,7 @@ use super::cluster::Cluster;
 use super::event::{Event, EventKind};
 use super::fields::Fields;
 use super::gather::Collector;
-use super::incident::Incident;
+use super::incident::{Incident, TIMEOUT_SPREAD};
 use super::record::{Layout, Record};
 use super::stamp::{self, Stamp};
 use super::table::{LogFormat, MatchedLine};
@@ -82,6 +82,7 @@ const DEFAULT_FORMAT: LogFormat = LogFormat {
     parse_member: |_| super::table::Member::default(),
     parse_members: |_| Vec::new(),
     steps_down_within_us: 0,
+    timeout_spread_us: TIMEOUT_SPREAD,
     logs_silence: false,
     // These leaders keep sending heartbeats during fsync, so a slow fsync is never the cause.
     shortest_stall_us: i64::MAX,

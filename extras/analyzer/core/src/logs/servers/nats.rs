@@ -28,6 +28,7 @@ pub(in crate::logs) const FORMAT: LogFormat = LogFormat {
             rules::diagnose_shutdown,
             rules::diagnose_process_exit,
             rules::diagnose_restart,
+            rules::diagnose_quorum_loss,
             diagnose_step_down,
         ],
         notices_within_us: 0,

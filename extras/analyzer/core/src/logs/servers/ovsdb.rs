@@ -29,6 +29,7 @@ pub(in crate::logs) const FORMAT: LogFormat = LogFormat {
             rules::diagnose_transfer,
             rules::diagnose_process_exit,
             rules::diagnose_restart,
+            rules::diagnose_quorum_loss,
             rules::diagnose_stall,
             diagnose_disruptive_member,
             rules::diagnose_one_way_partition,

@@ -31,6 +31,7 @@ pub(in crate::logs) const FORMAT: LogFormat = LogFormat {
             diagnose_monitored_exit,
             rules::diagnose_process_exit,
             rules::diagnose_restart,
+            rules::diagnose_quorum_loss,
             diagnose_partition,
         ],
         notices_within_us: 0,

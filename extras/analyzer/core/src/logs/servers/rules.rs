@@ -5,7 +5,8 @@
 
 use super::ServerEvent;
 use super::leader_change::{LeaderChange, MAX_FAILOVER_TIME, MAX_PROPAGATION_TIME};
-use crate::logs::cause::{FaultPeriod, Finding, UNEXPLAINED};
+use crate::logs::cause::{FaultPeriod, Finding, UNEXPLAINED, unobserved_exit_note};
+use crate::logs::downtime::Downtime;
 use crate::logs::event::{Event, EventKind, Failure, MemberIndex};
 use crate::logs::incident::CLOCK_TOLERANCE;
 use crate::logs::stamp::SECOND;
@@ -151,7 +152,13 @@ pub(super) fn diagnose_process_exit<'a>(change: &LeaderChange<'_, 'a>) -> Option
 
     let exited_at = closure.at.min(change.onset).max(change.leadership.started_at);
     let fault = Some(FaultPeriod { start: exited_at, end: closure.at, label: String::new() });
-    Some(Finding { fault, ..Finding::new(Cause::ProcessEnded, is_confirmed, explanation, [Some(closure), restart]) })
+    // An address of an unknown member may have been failing since long before.
+    let stopped_at = (peer == change.leader).then_some(closure.at);
+    Some(Finding {
+        fault,
+        stopped_at,
+        ..Finding::new(Cause::ProcessEnded, is_confirmed, explanation, [Some(closure), restart])
+    })
 }
 
 /// Returns the leader's first event that is a start around `at`, or that comes clearly after `at`.
@@ -225,7 +232,10 @@ pub(super) fn diagnose_stall<'a>(change: &LeaderChange<'_, 'a>) -> Option<Findin
 
 /// Rule: the leader stepped down because at least half of the members had exited.
 pub(super) fn diagnose_quorum_loss<'a>(change: &LeaderChange<'_, 'a>) -> Option<Finding<'a>> {
-    let step_down = change.leadership.end_line.filter(|step_down| step_down.kind == EventKind::SteppedDown)?;
+    // Some servers log only that the leader has become a follower of nobody.
+    let step_down = change.leadership.end_line.filter(|line| {
+        line.kind == EventKind::SteppedDown || (line.kind == EventKind::Follower && line.leader.is_none())
+    })?;
     let had_quorum_elsewhere =
         change.rival().is_some_and(|rival| rival.started_at <= step_down.at + change.server.notices_within_us);
     if had_quorum_elsewhere {
@@ -246,22 +256,47 @@ pub(super) fn diagnose_quorum_loss<'a>(change: &LeaderChange<'_, 'a>) -> Option<
         })
     };
 
-    let closures: Vec<&Event> = (0..change.cluster.members.len()).filter_map(final_closure).collect();
-    let voter_list =
-        change.cluster.events_before(change.leader, step_down.at).find(|event| event.kind == EventKind::VotersApplied);
-    let voter_count = voter_list.map_or(change.cluster.members.len(), |event| event.voters.len());
-    if closures.is_empty() || 2 * closures.len() < voter_count {
+    let mut stopped_followers = Vec::new();
+    let mut exit_lines = Vec::new();
+    let mut are_all_exits_logged = true;
+    let voters = change.incident.voters_at(step_down.at);
+    // The leader may know a voter under a second name, so its own lines count for any member.
+    for member in (0..change.cluster.members.len()).filter(|&member| member != change.leader) {
+        let is_voter = voters.contains(&member);
+        let downtime = if is_voter { change.incident.downtime_at_step_down(member, step_down) } else { None };
+        let observed_exit = downtime.filter(Downtime::is_observed).map(|downtime| downtime.line);
+        let restart = downtime.map(|downtime| downtime.line);
+        let Some(line) = observed_exit.or_else(|| final_closure(member)).or(restart) else { continue };
+        are_all_exits_logged &= observed_exit.is_some() && change.cluster.has_log(member);
+        stopped_followers.push(member);
+        exit_lines.push(line);
+    }
+    if stopped_followers.is_empty() || 2 * stopped_followers.len() < voters.len() {
         return None;
     }
 
-    let names = change.cluster.join_names(closures.iter().filter_map(|event| event.peer));
+    // Without a list of voters, the quorum is certainly lost only if no other member was left.
+    let was_alone = are_all_exits_logged && stopped_followers.len() + 1 == change.cluster.members.len();
+    let knows_voters = change.incident.voter_list_at(step_down.at).is_some();
+    let doubt = unobserved_exit_note(change.cluster, &exit_lines);
+    let names = change.cluster.join_names(stopped_followers);
+    let reason = if are_all_exits_logged || exit_lines.iter().any(|line| line.kind != EventKind::PeerUnreachable) {
+        format!("{names} had stopped")
+    } else {
+        format!("the connections to {names} were closed or refused")
+    };
     let explanation = format!(
-        "{} stepped down at {} without a quorum: its connections to {names} were closed or refused.",
+        "{} stepped down at {} without a quorum: {reason}.{doubt}",
         change.leader_name,
         format_time_of_day(step_down.at)
     );
-    let evidence = closures.into_iter().chain([step_down]).map(Some);
-    Some(Finding::new(Cause::QuorumLost, voter_list.is_some(), explanation, evidence))
+    let is_confirmed = doubt.is_empty() && (knows_voters || was_alone);
+    Some(Finding::new(
+        Cause::QuorumLost,
+        is_confirmed,
+        explanation,
+        exit_lines.into_iter().chain([step_down]).map(Some),
+    ))
 }
 
 /// Returns the leader's own lines about a timeout or a lost quorum around the leader change.
