@@ -120,6 +120,12 @@ enum Task {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<OsString>,
     },
+    /// Measure catch-up and large writes on slow links, compared with etcd; `-- --help` lists the options
+    BenchLinks {
+        /// Arguments for extras/bench/node/slow-links/main.mjs
+        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
+        arguments: Vec<OsString>,
+    },
     /// Measure how fast `analyze` reads 1 GB of logs, compared with jq; `-- --help` lists the options
     BenchLogs {
         /// Arguments for extras/analyzer/bench/speed.mjs
@@ -204,6 +210,9 @@ fn start(task: Task) -> Result<ExitCode> {
         Task::BenchPeersWasm { rounds } => peers::bench_wasm(rounds)?,
         Task::BenchNode { arguments } => native::run_bench("bench-node", &arguments)?,
         Task::BenchFederation { arguments } => native::run_federation_bench(&arguments)?,
+        Task::BenchLinks { arguments } => {
+            native::run_script("bench/node/slow-links/main.mjs", &arguments, native::release_binary)?
+        }
         Task::BenchLogs { arguments } => {
             native::run_script("analyzer/bench/speed.mjs", &arguments, native::release_binary)?
         }

@@ -1,5 +1,5 @@
-//! Long-running tasks for the native binary: `bench-node`, `bench-federation`, `chaos`, `faults`, `bench-logs`,
-//! `etcd-causes` and `validate-traces`.
+//! Long-running tasks for the native binary: `bench-node`, `bench-links`, `bench-federation`, `chaos`, `faults`,
+//! `bench-logs`, `etcd-causes` and `validate-traces`.
 //!
 //! Each task builds `quorumscope` with all extras, unless `--binary` is given: with the `release` profile for a
 //! benchmark, and otherwise with `sweep`. The programs that they run are in `tests/` and `extras/`.

@@ -56,7 +56,7 @@ async function make(root, options) {
   if (!causes.every((cause) => cause in CAUSES) || !(options.runs >= 1 && options.jobs >= 1)) fail(USAGE);
   const sizes = options.members.split(",");
   if (!sizes.every((size) => /^[3-9]$/.test(size))) fail(USAGE);
-  checkMachine({ [options.etcd]: "etcd-server" });
+  checkMachine({ [options.etcd]: "etcd-server", nft: "nftables", strace: "strace" });
   const script = fileURLToPath(new URL("incident.mjs", import.meta.url));
   const runs = Array.from({ length: options.runs }, (_, index) =>
     sizes.flatMap((size) =>

@@ -12,7 +12,7 @@ const PATIENCE_MS = 40_000;
 process.env.PATH += ":/usr/sbin:/sbin";
 
 const UNSHARE = ["--map-root-user", "--net", "--mount", "--pid", "--fork", "--mount-proc", "--kill-child"];
-const PACKAGES = { unshare: "util-linux", nsenter: "util-linux", ip: "iproute2", nft: "nftables", strace: "strace" };
+const PACKAGES = { unshare: "util-linux", nsenter: "util-linux", ip: "iproute2" };
 
 /** Prints `sentence` to stderr and exits with code 2. */
 export function fail(sentence) {
@@ -31,10 +31,14 @@ export function checkMachine(more) {
   }
 }
 
-/** Runs a script in new namespaces, and returns whether it succeeded. */
+/** Runs a script in new namespaces, and returns whether it succeeded. The script ends if this process exits. */
 export async function isolated(script, words) {
   const child = spawn("unshare", [...UNSHARE, process.execPath, script, ...words], { stdio: "inherit" });
-  return (await once(child, "exit"))[0] === 0;
+  const kill = () => child.kill("SIGKILL");
+  process.prependListener("exit", kill);
+  const [code] = await once(child, "exit");
+  process.off("exit", kill);
+  return code === 0;
 }
 
 /** Polls `ask` until it returns a truthy value, ignoring errors. Throws after `PATIENCE_MS`. */
@@ -52,7 +56,8 @@ class Machine {
   constructor(number, dir) {
     this.name = `m${number}`;
     this.ip = `10.0.0.${10 + number}`;
-    this.log = openSync(`${dir}/${this.name}.log`, "a");
+    this.logFile = `${dir}/${this.name}.log`;
+    this.log = openSync(this.logFile, "a");
     this.enter = `--net=/run/netns/${this.name}`;
     shell(`ip netns add ${this.name}
       ip link add ${this.name} type veth peer name eth0 netns ${this.name}
@@ -85,7 +90,7 @@ class Machine {
   }
 }
 
-/** Creates `count` machines (at most nine), which write their logs to `dir`. */
+/** Creates `count` machines (at most 244), which write their logs to `dir`. */
 export function machines(dir, count) {
   shell(`mount -t tmpfs tmpfs /run
     ip link set lo up

@@ -37,7 +37,7 @@ const USAGE = `Usage: cargo xtask bench-logs [OPTIONS]
   --keep DIR      Keep the logs there; if it has some already, they are measured`;
 
 async function make(dir, megabytes, distinct) {
-  checkMachine({ etcd: "etcd-server" });
+  checkMachine({ etcd: "etcd-server", nft: "nftables", strace: "strace" });
   const run = mkdtempSync(join(tmpdir(), "bench-logs-run-"));
   const script = fileURLToPath(new URL("incident.mjs", import.meta.url));
   console.error("Recording five members of etcd; this takes two minutes.");
