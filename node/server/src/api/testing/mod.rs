@@ -22,6 +22,9 @@ pub mod stored_formats;
 pub mod validation;
 pub mod values;
 
+use std::collections::VecDeque;
+use std::net::TcpListener;
+use std::sync::Mutex;
 use std::sync::atomic::{AtomicU16, Ordering::Relaxed};
 use std::time::Duration;
 
@@ -152,6 +155,9 @@ pub async fn send_on(
 }
 
 /// Returns a free base port for up to four nodes, below the ephemeral port range. Each test gets a different one.
+///
+/// A listener on the base port, which no node uses, reserves the slot. Otherwise, the process of another test could
+/// take the ports before the nodes start, or while they are down.
 pub fn free_base_port<D: TestDaemon>() -> u16 {
     // The range has 20 blocks of 200 ports. A block has 20 slots of 5 ports, and as many again 100 ports higher.
     const SLOTS_PER_BLOCK: u16 = 20;
@@ -160,15 +166,22 @@ pub fn free_base_port<D: TestDaemon>() -> u16 {
     const PORTS_PER_BLOCK: u16 = 200;
     const PORTS_PER_SLOT: u16 = 5;
     const SECOND_PORT_OFFSET: u16 = 100;
+    /// A process that runs many tests releases its oldest slots.
+    const MAX_RESERVATIONS: usize = SLOT_COUNT as usize / 2;
     static SLOTS_TRIED: AtomicU16 = AtomicU16::new(0);
+    static RESERVATIONS: Mutex<VecDeque<TcpListener>> = Mutex::new(VecDeque::new());
 
-    let is_free = |port: u16| std::net::TcpListener::bind(("127.0.0.1", port)).is_ok();
+    let bind = |port: u16| TcpListener::bind(("127.0.0.1", port));
     // Concurrent test processes usually start in different blocks.
     let first_slot = std::process::id() as u16 % BLOCK_COUNT * SLOTS_PER_BLOCK;
     for _ in 0..SLOT_COUNT {
         let slot = (first_slot + SLOTS_TRIED.fetch_add(1, Relaxed)) % SLOT_COUNT;
         let base = D::FIRST_PORT + slot / SLOTS_PER_BLOCK * PORTS_PER_BLOCK + slot % SLOTS_PER_BLOCK * PORTS_PER_SLOT;
-        if (1..=4).all(|node| is_free(base + node) && is_free(base + SECOND_PORT_OFFSET + node)) {
+        let Ok(reservation) = bind(base) else { continue };
+        if (1..=4).all(|node| bind(base + node).is_ok() && bind(base + SECOND_PORT_OFFSET + node).is_ok()) {
+            let mut reservations = RESERVATIONS.lock().unwrap();
+            reservations.push_front(reservation);
+            reservations.truncate(MAX_RESERVATIONS);
             return base;
         }
     }
