@@ -6,6 +6,7 @@
 
 use quorumscope_core::protocol::{Evaluation, Operand};
 use quorumscope_core::record::{Body, ConditionKind, Record};
+use quorumscope_core::types::{LogIndex, Term};
 
 use crate::causes::Lookup;
 use crate::text::text;
@@ -31,4 +32,17 @@ pub(crate) fn describe_joint_count(evaluation: &Evaluation) -> Option<String> {
         return Some(text!(template, old_count, old_size, new_count, new_size));
     }
     None
+}
+
+/// The last of the later entries that the oracle has committed in the same step as the entry of `record`.
+pub(crate) fn last_decided_with(record: &Record, lookup: Lookup<'_, '_>) -> Option<(LogIndex, Term)> {
+    let mut last = None;
+    let mut id = record.id;
+    loop {
+        id.sequence = id.sequence.checked_add(1)?;
+        let Some(next) = lookup(id).filter(|next| next.cause == record.cause) else { return last };
+        if let Body::Decided { index, term } = next.body {
+            last = Some((index, term));
+        }
+    }
 }

@@ -53,6 +53,8 @@ pub struct Presentation {
     pub(crate) hard_state_phrase: &'static str,
     /// The principle behind its persistent state, and the rules that enforce it.
     pub(crate) persistence: (Rationale, &'static [Rule]),
+    /// The principle behind the role that a voter has when it starts.
+    pub(crate) initial_role: Rationale,
     /// The rules that prevent a node with a new disk from voting.
     pub(crate) new_disk_rules: &'static [Rule],
     pub(crate) sections: Sections,
@@ -64,6 +66,8 @@ pub struct Presentation {
     pub(crate) conflict_rationale: Rationale,
     /// The sentence template for a commit, with `{index}` or `{entry}`.
     pub(crate) commit_sentence: &'static str,
+    /// The template for an entry that is committed only through the entry `{with}` of a later term, if that can happen.
+    pub(crate) indirect_commit_sentence: Option<&'static str>,
     /// The event-list template for a commit, with `{index}`.
     pub(crate) commit_line: &'static str,
     /// A protocol-specific caption for a commit in the animation. `None` falls back to `commit_line`.
@@ -124,12 +128,14 @@ impl Presentation {
         campaign_phrase: "asked for votes",
         hard_state_phrase: "its persistent state",
         persistence: (Rationale("", ""), &[]),
+        initial_role: Rationale("", ""),
         new_disk_rules: &[],
         sections: Sections { network: "", clients: "", retries: "", snapshots: "" },
         commit_rationale: Rationale("", ""),
         commit_rules: &[],
         conflict_rationale: Rationale("", ""),
         commit_sentence: "Entry {index} is committed.",
+        indirect_commit_sentence: None,
         commit_line: "entry {index} is committed",
         commit_caption: |_, _| None,
         board: None,

@@ -15,7 +15,7 @@ use quorumscope_core::wire::RELAY;
 use quorumscope_lab::text::format_nodes;
 
 use crate::causes::{Lookup, MAX_CHAIN_LINKS};
-use crate::circumstances::{describe_joint_count, is_manual_timeout};
+use crate::circumstances::{describe_joint_count, is_manual_timeout, last_decided_with};
 use crate::event_text::{self, Description, Rationale, bind};
 use crate::presentation::Presentation;
 use crate::text::{TemplateValue, format_entry_of_term, format_entry_range, named_text, printable, text};
@@ -255,10 +255,17 @@ pub(crate) fn describe(
                 .set_sentence("{node} is now Byzantine: {attacks}. It targets {against}.")
                 .set_headline("{node} is now Byzantine: {attacks}")
         }
-        Body::Decided { index, term } => bind!(out, index, entry = format_entry_of_term(*index, *term))
-            .set_sentence(protocol.commit_sentence)
-            .set_headline(protocol.commit_line)
-            .set_rationale(protocol.commit_rationale),
+        Body::Decided { index, term } => {
+            bind!(out, index, entry = format_entry_of_term(*index, *term)).set_sentence(protocol.commit_sentence);
+            if out.wants_text
+                && let Some(sentence) = protocol.indirect_commit_sentence
+                && let Some((last_index, last_term)) = last_decided_with(record, lookup)
+                && last_term > *term
+            {
+                bind!(out, with = format_entry_of_term(last_index, last_term)).set_sentence(sentence);
+            }
+            out.set_headline(protocol.commit_line).set_rationale(protocol.commit_rationale)
+        }
         Body::Violated { property, detail } => bind!(out, property, detail)
             .set_sentence("{property} is violated: {detail}.")
             .set_headline("violated: {property}, {detail}"),

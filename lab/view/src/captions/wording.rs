@@ -242,9 +242,7 @@ fn pbft(kind: Kind, number: u64) -> Option<Phrase> {
             .in_phase(PBFT_WRITE, 3)
             .by_rule("prepared.quorum"),
         Kind::Committed => Phrase::new("{nodes} committed {value}")
-            .because(
-                "{quorum} servers sent commits. The honest ones are [[prepared]], so every later [[view]] keeps it.",
-            )
+            .because("That takes {quorum} commits. Honest senders are [[prepared]], so every later [[view]] keeps it.")
             .in_phase(PBFT_WRITE, 4)
             .by_rule("committed.quorum"),
 

@@ -38,6 +38,23 @@ fn raft_explanation_counts_durable_copies() {
     assert_eq!((support.nodes.len(), support.text.as_str()), (5, "on 5 of 5 disks"));
 }
 
+/// Raft §5.4.2: the copies of an entry from an older term do not commit it.
+#[test]
+fn older_entry_is_committed_with_a_later_one() {
+    let run = FinishedRun::new(include_str!("../../../../web/figure/scenarios/paper/raft-figure-8e.toml"));
+    let lookup = |id| run.records.iter().find(|record| record.id == id);
+    let commits = run.records.iter().filter(|record| matches!(record.body, Body::Decided { .. }));
+    let sentences: Vec<String> = commits
+        .map(|record| crate::causes::explain(record, run.view.protocol_name(), lookup, &run.view.names).sentence)
+        .collect();
+    for expected in [
+        "Entry 2 of term 2 is committed together with entry 3 of term 4, which a majority has stored during that term.",
+        "Entry 3 of term 4 is committed: a majority has stored it during that term.",
+    ] {
+        assert!(sentences.iter().any(|sentence| sentence == expected), "{sentences:#?}");
+    }
+}
+
 #[test]
 fn support_is_bare_majority_at_commit_time() {
     let records = FinishedRun::new(RAFT).records;

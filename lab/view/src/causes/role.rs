@@ -5,13 +5,13 @@
 
 use quorumscope_core::record::{Body, Record, Role};
 use quorumscope_core::types::{NodeId, RecordId};
-use quorumscope_lab::state::Liveness;
+use quorumscope_lab::state::{Liveness, NodeView};
 
-use super::{ExplainedRecord, Records, explain};
-use crate::View;
+use super::{ExplainedRecord, Explanation, Records, explain};
 use crate::event_text::{Description, RoleCause, bind};
 use crate::members::MemberStatus;
 use crate::protocols::replica::event_text::OPERATOR;
+use crate::{View, view_model};
 
 /// Explains the role of `node` in `view`. `newest_first` are the records that produced this view.
 #[must_use]
@@ -44,9 +44,33 @@ pub fn explain_role<'a>(
             .set_sentence("{node} is on standby: the initial voters are {voters}.")
             .set_rationale(OPERATOR)
             .to_explanation(),
+        _ if has_vote && !view.is_abstaining(node_view) && is_start(record) => {
+            explain_initial_role(view, node, node_view)
+        }
         _ => explain(record, view.protocol_name(), lookup, &view.names),
     };
     Some(ExplainedRecord { record: record.id, explanation })
+}
+
+/// Whether `record` is the start of a node, or the recovery of its state.
+fn is_start(record: &Record) -> bool {
+    let role_cause = Description::facts(record).and_then(|facts| facts.role_cause);
+    matches!(role_cause, Some(RoleCause::Recovery)) || matches!(record.body, Body::Started { .. })
+}
+
+/// Explains the role of a voter that has not changed it since it started.
+fn explain_initial_role(view: &View, node: NodeId, node_view: &NodeView) -> Explanation {
+    let protocol = view.presentation();
+    let out = &mut Description::with_text(node, &view.names);
+    out.set_sentence("{node} has had this role since it started.").set_rationale(protocol.initial_role);
+    if view.is_bft()
+        && let Some(leader) = node_view.status.leader
+    {
+        let era = view_model::term_label(view.protocol_name(), node_view.epoch(), node_view.status.term);
+        bind!(out, era, leader, title = (protocol.role_label)(Role::Leader))
+            .set_sentence("{node} started in {era}, whose {title} is {leader}.");
+    }
+    out.to_explanation()
 }
 
 /// Finds the record that left a node without a vote: the earliest of the most recent configurations that give it its
@@ -72,8 +96,8 @@ fn find_membership_cause<'a>(
             }
             Body::Began(began) if view.is_bft() => !began.voters.contains(&node),
             _ => {
-                let is_start = record.node == Some(node) && matches!(record.body, Body::Started { .. });
-                if is_start && latest_start.is_none() {
+                let is_own_start = record.node == Some(node) && matches!(record.body, Body::Started { .. });
+                if is_own_start && latest_start.is_none() {
                     latest_start = Some(record);
                 }
                 continue;

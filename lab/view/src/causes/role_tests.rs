@@ -214,6 +214,26 @@ fn primary_role_cites_view_change() {
     assert!(sentence.contains("view 1 with primary n2"), "{sentence}");
 }
 
+/// What survives a crash does not explain the role with which a node starts.
+#[test]
+fn initial_role_cites_its_own_rule() {
+    for (protocol, sentence, principle) in [
+        ("raft", "n1 has had this role since it started.", "starts as a [[follower]]"),
+        ("paxos", "n1 has had this role since it started.", "is an [[acceptor]]"),
+        ("pbft", "n1 started in view 0, whose primary is n1.", "take turns"),
+        ("hotstuff", "n1 started in view 1, whose leader is n2.", "a different leader"),
+        ("hybrid", "n1 started in term 0, whose leader is n1.", "take turns"),
+    ] {
+        let restart = "step = [{ at = '2ms', crash = 'n1' }, { at = '3ms', restart = 'n1' }]";
+        for millis in [1, 4] {
+            let (records, view) = run_until(&format!("protocol = '{protocol}'\nnodes = 4\n{restart}"), millis);
+            let explanation = explained_role(&records, &view, NodeId(1)).explanation;
+            assert_eq!(explanation.sentence, sentence, "{protocol} at {millis} ms");
+            assert!(explanation.principle.contains(principle), "{protocol}: {}", explanation.principle);
+        }
+    }
+}
+
 /// Runs the scenario without the crash of the replaced voter, so that the voter learns of its removal.
 fn explanation_after_removal(scenario: &str, node: NodeId, millis: u64) -> Explanation {
     let scenario = scenario.replace("crash = \"n4\"", "heal = true");

@@ -5,6 +5,7 @@
 
 use core::ops::Range;
 
+use quorumscope_core::entry::Entry;
 use quorumscope_core::event::{Event, VoteRejection};
 use quorumscope_core::protocol::Outcome;
 use quorumscope_core::protocols::hybrid::rounds;
@@ -146,7 +147,11 @@ fn rejected_vote(event: &raft::Event, voter: NodeId, view: &View) -> Option<Fail
     }
 
     let last_entry = view.nodes.get(&voter)?.entry(index).filter(|entry| entry.term == last_term);
-    let entry_label = text::entry_name(index, last_term, last_entry.map(|entry| &**entry));
+    let is_retry = last_entry.is_some_and(|last| {
+        let is_same_request = |entry: &Entry| (entry.client, entry.number) == (last.client, last.number);
+        node.log.iter().any(|entry| entry.index != index && is_same_request(entry))
+    });
+    let entry_label = text::entry_name(index, last_term, last_entry.map(|entry| &**entry), is_retry);
     let text = text::vote_rejection(reason, candidate, &entry_label, &view.names);
     let entry = if reason == VoteRejection::LogBehind && last_entry.is_some() { Some(index) } else { None };
     let predicate = if pre_vote { text::WOULD_VOTE_NO } else { text::VOTED_NO };

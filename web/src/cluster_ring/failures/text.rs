@@ -45,12 +45,14 @@ pub fn describe_all(failures: &[Failure], names: &Names) -> String {
     failures.iter().map(sentence).collect::<Vec<_>>().join(" ")
 }
 
-/// Names an entry by its command, or else by its index and term.
+/// Names an entry by its command, or else by its index and term. `is_retry` means that the command's request is at
+/// another index too.
 #[must_use]
-pub fn entry_name(index: LogIndex, term: Term, entry: Option<&Entry>) -> String {
+pub fn entry_name(index: LogIndex, term: Term, entry: Option<&Entry>, is_retry: bool) -> String {
     match entry.map(Entry::borrowed) {
         Some(entry) if view_model::entry_display(entry, Names::NONE).class == EntryClass::Command => {
-            view_model::long_label(entry, Names::NONE)
+            let command = view_model::long_label(entry, Names::NONE);
+            if is_retry { format!("a retry of {command}") } else { command }
         }
         Some(_) | None => format!("entry {} of term {}", index.0, term.within_instance().0),
     }

@@ -10,7 +10,7 @@ use crate::protocols::replica::event_text::{CHECKPOINT, describe_forged_message,
 use crate::text::Count::{Blocks, Bytes, Requests};
 use crate::timeline::MarkKind;
 
-const LEADER_ROTATION: Rationale =
+pub(super) const LEADER_ROTATION: Rationale =
     Rationale("Each [[view]] has a different leader, so a faulty leader is replaced after one view.", "HotStuff §4.4");
 const CHAIN: Rationale = Rationale(
     "Each [[block]] carries the [[certificate|quorum certificate]] of its parent: one vote serves three phases of three blocks.",

@@ -11,6 +11,7 @@ pub(crate) static PRESENTATION: Presentation = Presentation {
     title: "HotStuff",
     request_routing: "to all replicas",
     rotates_leaders: true,
+    initial_role: event_text::LEADER_ROTATION,
     persistence: (PERSISTENT_STATE, &[Rule::HotStuffPersistBeforeVote]),
     commit_rationale: event_text::COMMIT,
     commit_rules: &[Rule::HotStuffQuorum, Rule::HotStuffConsecutiveViews],

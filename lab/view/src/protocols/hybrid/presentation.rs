@@ -28,6 +28,7 @@ pub(crate) static PRESENTATION: Presentation = Presentation {
         _ => None,
     },
     explain_no_leader,
+    initial_role: Rationale("The number of a [[term]] selects its leader: the voters take turns.", "Hybrid, 2"),
     persistence: (
         PERSISTENT_STATE,
         &[Rule::HybridPersistBeforeAck, Rule::HybridPersistBeforeVote, Rule::HybridPersistBeforeStop],

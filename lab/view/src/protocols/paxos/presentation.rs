@@ -22,6 +22,10 @@ pub(crate) static PRESENTATION: Presentation = Presentation {
     node_notes: board::node_notes,
     campaign_phrase: "started a ballot",
     hard_state_phrase: "its promise and votes",
+    initial_role: Rationale(
+        "Every node is an [[acceptor]]. It also proposes once it starts a [[ballot]].",
+        "Paxos §2.5",
+    ),
     persistence: (
         Rationale("An acceptor persists its promise and its votes before it replies.", "Paxos §2.5"),
         &[Rule::PaxosPersistPromise, Rule::PaxosPersistAccepted],

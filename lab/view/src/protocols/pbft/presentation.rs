@@ -19,6 +19,10 @@ pub(crate) static PRESENTATION: Presentation = Presentation {
         other => shared::role_label(other),
     },
     old_leader_label: "old primary",
+    initial_role: Rationale(
+        "The number of a [[view]] selects its [[primary]]: the voters take turns, without an election.",
+        "PBFT §4",
+    ),
     persistence: (
         PERSISTENT_STATE,
         &[Rule::PbftPersistBeforePrepare, Rule::PbftPersistBeforeCommit, Rule::PbftPersistBeforeViewChange],

@@ -176,7 +176,7 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
                 .show_value("after", to);
             match reason {
                 CommitReason::QuorumHolds => out
-                    .set_reason("a quorum has confirmed these entries")
+                    .set_reason("a quorum has confirmed entry {to}")
                     .set_rationale(rationale::COMMIT)
                     .add_rules(&[Rule::MajorityQuorum, Rule::CommitOwnTermOnly]),
                 CommitReason::LeaderCommit(leader) => bind!(out, leader)

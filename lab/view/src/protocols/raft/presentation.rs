@@ -13,6 +13,7 @@ use crate::view_model::{Tally, TallyContext};
 pub(crate) static PRESENTATION: Presentation = Presentation {
     title: "Raft",
     hard_state_phrase: "its term and vote",
+    initial_role: rationale::INITIAL_ROLE,
     persistence: (rationale::PERSISTENT, &[Rule::PersistVoteBeforeReply, Rule::PersistAppendBeforeReply]),
     new_disk_rules: &[Rule::LostStoreDoesNotVote],
     sections: Sections {
@@ -24,7 +25,10 @@ pub(crate) static PRESENTATION: Presentation = Presentation {
     commit_rationale: rationale::COMMIT,
     commit_rules: &[Rule::MajorityQuorum, Rule::CommitOwnTermOnly],
     conflict_rationale: Rationale(rationale::CONFLICT.principle(), rationale::COMMIT.section()),
-    commit_sentence: "Entry {entry} is committed: a majority has it on disk.",
+    commit_sentence: "Entry {entry} is committed: a majority has stored it during that term.",
+    indirect_commit_sentence: Some(
+        "Entry {entry} is committed together with entry {with}, which a majority has stored during that term.",
+    ),
     tally: candidate_tally,
     rejects_log,
     commit_support: causes::commit_support,

@@ -9,6 +9,8 @@ pub(super) const PERSISTENT: Rationale = Rationale(
     "[[Term]], vote and [[log]] survive a crash; role, [[commit index]] and timers are reset.",
     "Raft Figure 2, persistent state",
 );
+pub(super) const INITIAL_ROLE: Rationale =
+    Rationale("Every node starts as a [[follower]]. Only an [[election]] can make it the leader.", "Raft §5.2");
 pub(super) const RANDOM_TIMEOUT: Rationale =
     Rationale("[[Timeouts|election timeout]] are random, so two nodes rarely compete in one election.", "Raft §5.2");
 pub(super) const HIGHER_TERM: Rationale =
