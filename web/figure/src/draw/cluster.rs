@@ -180,10 +180,12 @@ impl ClusterPicture {
             Some(Selection::Node(node) | Selection::Link(node, _)) if self.details.actions => Some(node),
             Some(_) | None => None,
         };
-        // Only the selected node shows its open links. Links across a partition are implied by the gap.
+        // The selected node shows all of its links, except those across a partition, which are implied by the gap.
         let is_drawn = |link: &LaneShape| match link.state {
-            LaneState::Open | LaneState::Idle => selected_node == Some(link.from) || selected_node == Some(link.to),
-            LaneState::Cut | LaneState::CutOneWay => true,
+            _ if link.is_shown => true,
+            LaneState::Open | LaneState::Idle | LaneState::Cut | LaneState::CutOneWay => {
+                selected_node == Some(link.from) || selected_node == Some(link.to)
+            }
             LaneState::Apart => selection == Some(Selection::Link(link.from, link.to)),
         };
         let mut links = Vec::new();
@@ -341,8 +343,9 @@ fn name_boxes(layout: &Layout) -> impl Iterator<Item = Bounds> {
 }
 
 /// Draws one direction of a link. A wide, invisible stroke serves as the click target.
-fn draw_link(LaneShape { from, to, lane, state }: &LaneShape, is_selected: bool) -> Shape {
+fn draw_link(LaneShape { from, to, lane, state, is_shown }: &LaneShape, is_selected: bool) -> Shape {
     let (paint, cut_mark) = match state {
+        LaneState::Open if *is_shown => (stroke(MUTED, 1.4), None),
         LaneState::Open => (stroke(LINE, 1.0), None),
         LaneState::Idle => (stroke(LINE, 1.0).dashed(1.0, 7.0), None),
         LaneState::Cut | LaneState::Apart => (stroke(FAINT, 1.0).dashed(2.0, 5.0), Some("M0-6v12")),

@@ -5,6 +5,7 @@ use quorumscope_core::types::Term;
 use quorumscope_view::View;
 
 use crate::scene::layout::{Banner, Participants};
+use crate::scene::names::Abbreviations;
 use crate::scene::ring::{self, hue_in};
 use crate::scene::stale_read::{self, StaleRead};
 use crate::shape::Colour;
@@ -115,7 +116,10 @@ impl Details {
         if is_class {
             label_lines += 1;
         }
-        let names = if is_class { Names::default() } else { view.names.clone() };
+        let mut names = if is_class { Names::default() } else { view.names.clone() };
+        if Abbreviations::new(view).are_whole_names(&names) {
+            names.nodes.clear();
+        }
 
         let clients = if self.clients { view.clients.keys().copied().collect() } else { Vec::new() };
         let banner = if self.shows_violation(view) {

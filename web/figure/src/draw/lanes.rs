@@ -112,19 +112,16 @@ fn draw_round_labels(rounds: &[Round], layout: &LanesLayout) -> Vec<Shape> {
     shapes
 }
 
-/// Adds the names of messages to `shapes`, wherever they cover none of those. A broadcast has one name, and a heartbeat
-/// has none.
+/// Adds the names of messages to `shapes`, wherever they cover none of those. Equal messages that are in flight together
+/// have one name, so that their arrows stay visible. A heartbeat has none.
 fn add_message_names(flights: &[Flight], layout: &LanesLayout, shapes: &mut Vec<Shape>) {
     let tags = VoteTags::from_messages(flights.iter().map(|flight| &flight.display));
     let mut occupied: Vec<Bounds> = shapes.chunks(1).filter_map(bounding_box).collect();
-    let mut last_named = None;
+    // The names that are drawn, each with the x coordinate at which its message ends.
+    let mut named: Vec<(String, Option<Glyph>, f64)> = Vec::new();
     for flight in flights.iter().filter(|flight| !flight.display.kind.is_routine()) {
         let Some(line) = layout.visible_line(flight) else { continue };
         let display = &flight.display;
-        let broadcast = Some((flight.from, flight.departed, &display.name, &display.vote_tag));
-        if broadcast == last_named {
-            continue;
-        }
 
         // Only label a vote with its subject if votes conflict.
         let tag = tags.conflict_tag(display);
@@ -133,6 +130,12 @@ fn add_message_names(flights: &[Flight], layout: &LanesLayout, shapes: &mut Vec<
             Some((tag, _)) => format!("{name} {tag}"),
             None => String::from(name),
         };
+        let is_covered_by = |(other, glyph, end): &(String, Option<Glyph>, f64)| {
+            *other == name && *glyph == display.glyph && line.from.x < *end
+        };
+        if named.iter().any(is_covered_by) {
+            continue;
+        }
         let (pill, (width, height)) = card::draw_pill(&name, "", display, display.term.map_or(SOFT, colour), SMALL);
 
         let bounds_at =
@@ -146,7 +149,7 @@ fn add_message_names(flights: &[Flight], layout: &LanesLayout, shapes: &mut Vec<
             let selection = Selection::Message(record, copy);
             shapes.push(Shape::placed(bounds.center(), 1.0, pill).class("flight-name").selects(selection));
             occupied.push(bounds);
-            last_named = broadcast;
+            named.push((name, display.glyph, line.to.x));
         }
     }
 }

@@ -10,7 +10,7 @@ use super::zones;
 use crate::scene::geometry::Point;
 use crate::scene::lanes::LanesLayout;
 use crate::scene::layout::{Anchor, Size};
-use crate::scene::names::{self, FittedName, LINE_HEIGHT, Name};
+use crate::scene::names::{self, Abbreviations, FittedName, LINE_HEIGHT, Name};
 use crate::scene::ring::status_name;
 use crate::shape::colour::{BAD, FOREGROUND, MUTED, SOFT, SURFACE};
 use crate::shape::{Colour, Font, Layer, Paint, Selection, Shape, fill, font};
@@ -165,10 +165,10 @@ fn draw_node_name(
     } else {
         String::new()
     };
-    // The seats of a tally have the number of the ID.
+    // Without an abbreviation, the seats of a tally have the number of the ID.
+    let needs_id = view.names.given(Endpoint::Node(id)).is_some() && Abbreviations::new(view).get(id).is_none();
     let role_with_id = format!("{id}, {role}");
-    if view.names.given(Endpoint::Node(id)).is_some() && !role.is_empty() && role_font.width(&role_with_id) <= max_width
-    {
+    if needs_id && !role.is_empty() && role_font.width(&role_with_id) <= max_width {
         role = role_with_id;
     }
     let role_font = shrink_to_fit(&role, role_font, max_width);

@@ -17,7 +17,7 @@ use crate::scene::layout::{Layout, MIN_RADIUS, RIM_WIDTH, Size, Space};
 use crate::scene::motion::{Micros, Pace};
 use crate::scene::names::MIN_FONT_SIZE;
 use crate::shape::{Bounds, Geometry, Shape, legibility_faults};
-use crate::{Figure, FrameOptions, Overrides, Script};
+use crate::{Figure, FrameOptions, Overrides, Panel, Script};
 
 /// The picture of an embedded figure on a phone.
 const PHONE: Size = Size { width: 356.0, height: 326.0 };
@@ -157,7 +157,8 @@ fn seven_nodes_in_three_zones_keep_whole_names_on_a_phone() {
             let titles = shown_text(&shapes, "zone-name");
             for (endpoint, name) in view.names.all_given() {
                 let kind = if matches!(endpoint, Endpoint::Node(_)) { "name" } else { "client" };
-                if shown_text(&shapes, &format!("{kind}-{endpoint}")) != name.replace(' ', "") {
+                let is_in_circle = pattern == "#" && shown_text(&shapes, &format!("node-{endpoint}")).starts_with(name);
+                if !is_in_circle && shown_text(&shapes, &format!("{kind}-{endpoint}")) != name.replace(' ', "") {
                     new_faults.push(format!("the name of {endpoint} is not whole"));
                 }
             }
@@ -197,7 +198,8 @@ proptest! {
         for layout in [figure, page] {
             prop_assert_eq!(cluster_faults(&view, &layout), [""; 0]);
             for (node, _) in layout.nodes() {
-                prop_assert!(layout.node_name(node).is_some(), "{node} has no name");
+                // A single letter stands inside the circle.
+                prop_assert_eq!(layout.node_name(node).is_some(), patterns[0] != "#", "the name of {}", node);
                 prop_assert_eq!(layout.zone(node).map(|zone| zone.index), view.names.zone_index(node));
             }
         }
@@ -387,6 +389,25 @@ fn named_nodes_keep_their_logs_on_the_page() {
     }
 }
 
+/// The replicas have the numbers of the PBFT paper, which differ from those of their IDs.
+#[test]
+fn short_name_is_the_only_label_of_its_node() {
+    let source = "protocol = 'pbft'\nnodes = ['0', '1', '2', '3']\nopen_sessions = true\n\
+                  step = [{ at = '10ms', propose = { set = { key = 'x', value = '7' } } }]";
+    let at = Time(35_000);
+    let mut figure = prepared_figure(source, at);
+    for width in [360.0, 900.0] {
+        let options = FrameOptions { width, panels: PANELS.map(|(panel, _)| panel).into(), ..FrameOptions::default() };
+        let svg = figure.frame(at, &options);
+        let document = Document::parse(&svg).expect("well-formed XML");
+        let text_elements = document.descendants().filter(|element| element.has_tag_name("text"));
+        let texts: Vec<&str> = text_elements.filter_map(|element| element.text()).collect();
+        assert!(texts.contains(&"0") && texts.contains(&"Ann") && !texts.contains(&"An"), "{texts:?}");
+        assert!(texts.windows(5).any(|row| row == ["commit", "0", "1", "2", "3"]), "{texts:?}");
+        assert!(!texts.iter().any(|text| text.contains("n2")), "{texts:?}");
+    }
+}
+
 #[test]
 fn no_node_hides_a_cut_link() {
     for pattern in NAME_PATTERNS {
@@ -403,4 +424,15 @@ fn no_node_hides_a_cut_link() {
             }
         }
     }
+}
+
+/// Twelve prepares cross each other, and so do twelve commits.
+#[test]
+fn messages_in_flight_together_have_one_name_in_the_lanes() {
+    let source = "protocol = 'pbft'\nnodes = 4\nopen_sessions = true\n\
+                  step = [{ at = '10ms', propose = { set = { key = 'x', value = '7' } } }]";
+    let at = Time(70_000);
+    let options = FrameOptions { width: 900.0, panels: vec![Panel::Lanes], ..FrameOptions::default() };
+    let svg = prepared_figure(source, at).frame(at, &options);
+    assert_eq!([">prepare<", ">commit<"].map(|name| svg.matches(name).count()), [2, 2], "a phase and one message");
 }

@@ -171,9 +171,13 @@ fn draw_interior(
 
     let detail_font = Font { colour: detail_colour, ..small_font(layout) };
     let large_font = font(name_colour, (radius * name_scale).max(font_size).min(radius * 0.66)).bold();
-    let name_font = if shape.name.is_some() { detail_font } else { large_font };
+    let (name, name_font) = match (&shape.name, &shape.abbreviation) {
+        (Some(_), Some(abbreviation)) => (abbreviation.clone(), large_font),
+        (Some(_), None) => (shape.id.to_string(), detail_font),
+        (None, _) => (shape.id.to_string(), large_font),
+    };
     let mut position = Point::new(0.0, radius * baseline);
-    let mut shapes = vec![Shape::text(position, shape.id.to_string(), name_font).class("name").label()];
+    let mut shapes = vec![Shape::text(position, name, name_font).class("name").label()];
     position.y += name_font.size * 0.2 + detail_font.size * 0.78 + radius * 0.02;
     if has_role {
         let is_faulty = is_down || (shape.is_byzantine && ring != RingStyle::Crowned);

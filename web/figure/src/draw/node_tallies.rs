@@ -17,6 +17,7 @@ use super::new_view::TableDrawing;
 use super::tally::{Form, MIN_SCALE, TallyStyle, frame_colour};
 use crate::scene::geometry::Point;
 use crate::scene::layout::{Layout, MAX_RING_NODES, NARROW, RIM_WIDTH, Size};
+use crate::scene::names::Abbreviations;
 use crate::scene::occupancy::Occupancy;
 use crate::shape::{Bounds, Colour, Selection, Shape, stroke};
 
@@ -184,7 +185,7 @@ impl NodeTallies {
         let Some((style, bounds)) = best else { return };
         self.add(
             node,
-            style.draw(node, &view.names, &tally, bounds.from),
+            style.draw(node, &view.names, &Abbreviations::new(view), &tally, bounds.from),
             bounds,
             frame_colour(tally.standing),
             layout,

@@ -15,7 +15,7 @@ use super::text_fit::{MARGIN, label, legend, lines, scaled, small};
 use super::{chain, lanes, names, wording};
 use crate::scene::geometry::Point;
 use crate::scene::layout::{Anchor, Size};
-use crate::scene::names::fit_nodes;
+use crate::scene::names::{Abbreviations, fit_nodes};
 use crate::scene::steps::{RoundLayout, TALLY_FONT_SIZE, TALLY_ROW, TallyPosition};
 use crate::shape::colour::{FOREGROUND, GOOD, MUTED, SOFT};
 use crate::shape::{Shape, font};
@@ -93,7 +93,7 @@ impl NodeStates {
             let style = TallyStyle { form: Form::Full, font_size: TALLY_FONT_SIZE, colour: lanes::colour(tally.term) };
             let style = style.fitted(&tally, space);
             let corner = Point::new(0.0, -style.size(&tally).height / 2.0);
-            let mut shapes = vec![style.draw(*node, &view.names, &tally, corner)];
+            let mut shapes = vec![style.draw(*node, &view.names, &Abbreviations::new(view), &tally, corner)];
             if let Some(compared) = compared {
                 shapes.extend(style.compared_seats(*node, &tally, corner, compared));
             }

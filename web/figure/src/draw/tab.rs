@@ -22,6 +22,7 @@ use super::{FrameOptions, Theme, client, node, still_image, wording};
 use crate::scene::geometry::{Point, sin};
 use crate::scene::glyph;
 use crate::scene::layout::{Anchor, Layout, MIN_RADIUS, RIM_WIDTH, Size, Space};
+use crate::scene::names::Abbreviations;
 use crate::scene::ring::{self, NodeShape};
 use crate::shape::colour::{BAD, FAINT, FOREGROUND, MUTED, SOFT, TERMS};
 use crate::shape::{Shape, fill, font, stroke};
@@ -146,7 +147,7 @@ impl KnownCluster {
         let style = style.fitted(tally, CORNER_SIZE);
         let is_right = own_position.x > WIDTH / 2.0 + 1.0;
         let left = if is_right { WIDTH - 1.0 - style.size(tally).width } else { 1.0 };
-        style.draw(self.own.id, Names::NONE, tally, Point::new(left, 1.0))
+        style.draw(self.own.id, Names::NONE, &Abbreviations::default(), tally, Point::new(left, 1.0))
     }
 
     fn hue(&self) -> u64 {
@@ -215,6 +216,7 @@ impl KnownCluster {
             second_face_side: None,
             is_tab: false,
             name: known.is_person.then(|| known.name.clone()),
+            abbreviation: None,
             zone_name: None,
             conviction: known.is_convicted.then(String::new),
             conflict_label: None,

@@ -1,7 +1,7 @@
 //! Draws a tally: its subject, its standing, and a row of seats for each phase.
 //!
 //! The cluster, the round, the board and a browser tab all use this drawing, each in the [`Form`] that fits. A seat has
-//! the number of its voter, and is filled once the vote has arrived. All lengths are in multiples of the font size,
+//! its voter's number or abbreviated name, and is filled once the vote has arrived. All lengths are in multiples of the font size,
 //! unless they say otherwise.
 
 use quorumscope_core::record::Names;
@@ -15,6 +15,7 @@ use super::wording;
 use crate::scene::geometry::Point;
 use crate::scene::glyph;
 use crate::scene::layout::{Anchor, Size};
+use crate::scene::names::Abbreviations;
 use crate::shape::colour::{BACKGROUND, BAD, FAINT, FOREGROUND, GOOD, LINE, MUTED, SOFT};
 use crate::shape::{Colour, Font, Shape, fill, font, stroke, tint};
 
@@ -104,7 +105,14 @@ impl TallyStyle {
     }
 
     /// Draws the tally of `node` with its upper left corner at `corner`.
-    pub fn draw(self, node: NodeId, names: &Names, tally: &Tally, corner: Point) -> Shape {
+    pub fn draw(
+        self,
+        node: NodeId,
+        names: &Names,
+        abbreviations: &Abbreviations,
+        tally: &Tally,
+        corner: Point,
+    ) -> Shape {
         let size = self.size(tally);
         let left = SIDE_PADDING * self.font_size;
         let mut shapes = vec![frame(size, self.font_size, frame_colour(tally.standing))];
@@ -122,7 +130,7 @@ impl TallyStyle {
                 let label_font = self.detail_font(if row.has_quorum() { GOOD } else { MUTED });
                 shapes.push(label(Point::new(left, first_seat.y), &row.label, label_font));
             }
-            shapes.extend(self.draw_seats(&row.seats, first_seat));
+            shapes.extend(self.draw_seats(&row.seats, abbreviations, first_seat));
         }
         described(Shape::placed(corner, 1.0, shapes), wording::describe_tally(node, tally, names))
             .test(format!("tally-{node}"))
@@ -145,11 +153,17 @@ impl TallyStyle {
     }
 
     /// Draws a row of seats, of which the first is centred on `first_center`.
-    pub fn draw_seats(self, seats: &[(NodeId, Seat)], first_center: Point) -> Vec<Shape> {
+    pub fn draw_seats(
+        self,
+        seats: &[(NodeId, Seat)],
+        abbreviations: &Abbreviations,
+        first_center: Point,
+    ) -> Vec<Shape> {
         let mut shapes = Vec::new();
         for (column, (voter, seat)) in seats.iter().enumerate() {
             let center = first_center.moved(column as f64 * PITCH * self.font_size, 0.0);
-            let [outline, content] = self.draw_seat(*voter, *seat, center);
+            let voter = abbreviations.get(*voter).map_or_else(|| voter.0.to_string(), String::from);
+            let [outline, content] = self.draw_seat(&voter, *seat, center);
             shapes.push(outline);
             if self.form != Form::Dots {
                 shapes.push(content);
@@ -158,7 +172,7 @@ impl TallyStyle {
         shapes
     }
 
-    fn draw_seat(self, voter: NodeId, seat: Seat, center: Point) -> [Shape; 2] {
+    fn draw_seat(self, voter: &str, seat: Seat, center: Point) -> [Shape; 2] {
         let radius = SEAT_RADIUS * self.font_size;
         let disc = |paint| Shape::circle(center, radius, paint);
         let text = |text: &str, colour| {
@@ -166,15 +180,14 @@ impl TallyStyle {
             let scale = (1.7 * radius / full_font.width(text)).min(1.0);
             label(center, text, Font { size: full_font.size * scale, ..full_font })
         };
-        let number = voter.0.to_string();
         match seat {
-            Seat::Empty => [disc(stroke(FAINT, 1.0)), text(&number, MUTED)],
-            Seat::InFlight => [disc(tint(self.colour, 0.25).stroke(self.colour, 1.2)), text(&number, FOREGROUND)],
-            Seat::Vote => [disc(fill(self.colour)), text(&number, BACKGROUND)],
+            Seat::Empty => [disc(stroke(FAINT, 1.0)), text(voter, MUTED)],
+            Seat::InFlight => [disc(tint(self.colour, 0.25).stroke(self.colour, 1.2)), text(voter, FOREGROUND)],
+            Seat::Vote => [disc(fill(self.colour)), text(voter, BACKGROUND)],
             Seat::Proposal => {
                 let side = 2.0 * radius;
                 let square = Shape::rect(center.moved(-radius, -radius), (side, side), 1.5, fill(self.colour));
-                [square, text(&number, BACKGROUND)]
+                [square, text(voter, BACKGROUND)]
             }
             Seat::OtherVote => [disc(stroke(BAD, 1.4)), text("≠", BAD)],
             Seat::Rejection => {

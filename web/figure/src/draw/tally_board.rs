@@ -15,7 +15,7 @@ use super::text_fit::{LEADING, MARGIN, first_fit, label, legend, scaled, small};
 use super::{lanes, wording};
 use crate::scene::geometry::Point;
 use crate::scene::layout::{Anchor, Size};
-use crate::scene::names::ShortNames;
+use crate::scene::names::{Abbreviations, ShortNames};
 use crate::shape::colour::{ACCENT, FOREGROUND, GOOD, MUTED, SURFACE};
 use crate::shape::{Paint, Selection, Shape, fill, font};
 
@@ -82,13 +82,15 @@ impl<'a> TallyBoard<'a> {
         let mut board =
             Self { replicas: Vec::new(), table: None, compared, view, table_names: TableDrawing::short_names(view) };
         let names = ShortNames::new(view, MAX_NAME_WIDTH);
+        let abbreviations = Abbreviations::new(view);
         for (node, activity) in replicas {
             let focus = compared.filter(|compared| compared.node == node).and_then(Compared::topic);
             let tally = view_model::tally(view, node, focus, weakened);
             let last_entry = view.nodes.get(&node).and_then(|node| node.log.last());
             let last_executed = last_entry.map(|entry| view_model::entry_display(entry.borrowed(), &view.names).label);
-            let has_name = view.names.given(Endpoint::Node(node)).is_some();
-            let name = if has_name { format!("{} ({node})", names.get(node)) } else { node.to_string() };
+            // Without an abbreviation, the seats have the number of the ID.
+            let needs_id = view.names.given(Endpoint::Node(node)).is_some() && abbreviations.get(node).is_none();
+            let name = if needs_id { format!("{} ({node})", names.get(node)) } else { names.get(node) };
             board.replicas.push(Replica { node, name, activity, last_executed, tally });
             if let Some(table) = view_model::new_view_table(view, node)
                 && board.table.as_ref().is_none_or(|other| other.term < table.term)
@@ -194,7 +196,7 @@ impl<'a> TallyBoard<'a> {
         if let Some(tally) = tally {
             let style = style_of(tally, arrangement.form);
             let corner = Point::new(0.0, HEADING_HEIGHT);
-            shapes.push(style.draw(*node, &self.view.names, tally, corner));
+            shapes.push(style.draw(*node, &self.view.names, &Abbreviations::new(self.view), tally, corner));
             if let Some(compared) = self.compared {
                 shapes.extend(style.compared_seats(*node, tally, corner, compared));
             }

@@ -45,7 +45,14 @@ pub(super) fn gutter_width(view: &View, width: f64, id_width: f64) -> f64 {
         Endpoint::Client(client) => view.clients.contains_key(client),
     };
     let chosen = view.names.all_given().filter(|(endpoint, _)| is_drawn(endpoint)).map(|(_, name)| name);
-    let name_width = names::widest(chosen, font(FOREGROUND, 12.0).bold()) + PADDING;
+    let name_font = font(FOREGROUND, 12.0).bold();
+    let mut name_width = names::widest(chosen, name_font);
+    // Beside chosen names, a client's default name has no fallback to its ID.
+    if name_width > 0.0 {
+        let clients = view.clients.keys().filter_map(|client| view.names.client_name(*client));
+        name_width = name_width.max(names::widest(clients, name_font));
+    }
+    let name_width = name_width + PADDING;
     name_width.min(width * MAX_SHARE).min(MAX_WIDTH).max(id_width) + zones::title_column_width(&view.names, width)
 }
 

@@ -2,7 +2,7 @@
 //!
 //! A name wraps first, and then its font shrinks. Only then is it shortened, and never so that two names look the same.
 
-use quorumscope_core::record::Endpoint;
+use quorumscope_core::record::{Endpoint, Names};
 use quorumscope_core::types::NodeId;
 use quorumscope_view::View;
 
@@ -61,24 +61,26 @@ impl FittedName {
     /// Wraps `text` to at most `max_lines` lines of about equal width. Breaks a word only if the lines do not suffice
     /// otherwise. Returns `None` if the text does not fit.
     pub(super) fn wrapped(text: &str, font: Font, max_width: f64, max_lines: usize) -> Option<Self> {
-        for breaks in [Breaks::AtSeparators, Breaks::Anywhere] {
-            let Some(mut lines) = wrap(text, font, max_width, breaks) else { continue };
-            if lines.len() > max_lines {
-                continue;
-            }
-            let mut width = font.width(text) / lines.len() as f64;
-            while lines.len() > 1 && width < max_width {
-                if let Some(even_lines) = wrap(text, font, width, breaks)
-                    && even_lines.len() == lines.len()
-                {
-                    lines = even_lines;
-                    break;
-                }
-                width += font.size / 2.0;
-            }
-            return Some(Self { lines: lines.into_iter().map(String::from).collect(), font });
+        Self::wrapped_at(Breaks::AtSeparators, text, font, max_width, max_lines)
+            .or_else(|| Self::wrapped_at(Breaks::Anywhere, text, font, max_width, max_lines))
+    }
+
+    fn wrapped_at(breaks: Breaks, text: &str, font: Font, max_width: f64, max_lines: usize) -> Option<Self> {
+        let mut lines = wrap(text, font, max_width, breaks)?;
+        if lines.len() > max_lines {
+            return None;
         }
-        None
+        let mut width = font.width(text) / lines.len() as f64;
+        while lines.len() > 1 && width < max_width {
+            if let Some(even_lines) = wrap(text, font, width, breaks)
+                && even_lines.len() == lines.len()
+            {
+                lines = even_lines;
+                break;
+            }
+            width += font.size / 2.0;
+        }
+        Some(Self { lines: lines.into_iter().map(String::from).collect(), font })
     }
 }
 
@@ -142,15 +144,21 @@ pub(super) fn fonts(preferred: Font) -> [Font; 4] {
 /// Fits each of `names` into `space`, all in the same font. One line is always allowed.
 #[must_use]
 pub fn fit(names: &[Name], preferred: Font, space: Size) -> Vec<FittedName> {
-    let wrap_all = |font: Font, max_height: f64| -> Option<Vec<FittedName>> {
+    let wrap_all = |font: Font, max_height: f64, breaks: Breaks| -> Option<Vec<FittedName>> {
         let max_lines = ((max_height / (font.size * LINE_HEIGHT)) as usize).max(1);
-        names.iter().map(|name| FittedName::wrapped(&name.text, font, space.width, max_lines)).collect()
+        let wrap_one = |name: &Name| match breaks {
+            Breaks::AtSeparators => FittedName::wrapped_at(breaks, &name.text, font, space.width, max_lines),
+            Breaks::Anywhere => FittedName::wrapped(&name.text, font, space.width, max_lines),
+        };
+        names.iter().map(wrap_one).collect()
     };
     let fonts @ [_, slightly_smaller, _, narrowest] = fonts(preferred);
-    // A slightly smaller font is easier to read than a second line.
-    let on_one_line = [preferred, slightly_smaller].map(|font| (font, 0.0));
-    for (font, max_height) in on_one_line.into_iter().chain(fonts.map(|font| (font, space.height))) {
-        if let Some(fitted) = wrap_all(font, max_height) {
+    // A slightly smaller font is easier to read than a second line, and any font is easier than a broken word.
+    let on_one_line = [preferred, slightly_smaller].map(|font| (font, 0.0, Breaks::AtSeparators));
+    let with_whole_words = fonts.map(|font| (font, space.height, Breaks::AtSeparators));
+    let with_broken_words = fonts.map(|font| (font, space.height, Breaks::Anywhere));
+    for (font, max_height, breaks) in on_one_line.into_iter().chain(with_whole_words).chain(with_broken_words) {
+        if let Some(fitted) = wrap_all(font, max_height, breaks) {
             return fitted;
         }
     }
@@ -232,6 +240,65 @@ fn shared_start(name: &Name, names: &[Name]) -> usize {
     names.iter().filter(|other| other.id != name.id).map(shared).max().unwrap_or(0)
 }
 
+/// The texts that stand for the nodes in their circles and in the seats of a tally.
+///
+/// They come from the author's names, so that the replica `0` or `etcd-0` is not also called `n1`. If no part of the
+/// names tells all nodes apart, the IDs remain.
+#[derive(Clone, Debug, Default)]
+pub struct Abbreviations(Vec<(NodeId, String)>);
+
+impl Abbreviations {
+    /// The most characters that fit into a seat.
+    const MAX_CHARS: usize = 2;
+
+    /// Abbreviates all names of `view` in the same way: not at all, to their final numbers, or to their first or last
+    /// characters. A class keeps its IDs, because its names change while tabs join and leave.
+    #[must_use]
+    pub fn new(view: &View) -> Self {
+        if view.names.nodes.is_empty() || !view.tabs.roster.tabs.is_empty() {
+            return Self::default();
+        }
+        let methods: [fn(&str) -> Option<String>; 4] = [
+            |name| Some(name.into()),
+            final_number,
+            |name| name.chars().next().filter(|first| first.is_alphanumeric()).map(String::from),
+            |name| name.chars().last().filter(|last| last.is_alphanumeric()).map(String::from),
+        ];
+        for abbreviate in methods {
+            let mut texts: Vec<(NodeId, String)> = Vec::new();
+            for node in view.nodes.keys() {
+                let Some(text) = abbreviate(&view.names.node(*node)) else { break };
+                if text.chars().count() > Self::MAX_CHARS || texts.iter().any(|(_, other)| *other == text) {
+                    break;
+                }
+                texts.push((*node, text));
+            }
+            if texts.len() == view.nodes.len() {
+                return Self(texts);
+            }
+        }
+        Self::default()
+    }
+
+    /// The abbreviation of `node`, or `None` if the IDs remain.
+    #[must_use]
+    pub fn get(&self, node: NodeId) -> Option<&str> {
+        self.0.iter().find(|(id, _)| *id == node).map(|(_, text)| text.as_str())
+    }
+
+    /// Whether each circle holds its node's whole name, which then needs no space beside it.
+    #[must_use]
+    pub fn are_whole_names(&self, names: &Names) -> bool {
+        !self.0.is_empty() && self.0.iter().all(|(node, text)| names.node(*node) == *text)
+    }
+}
+
+/// The number with which `name` ends, without leading zeros.
+fn final_number(name: &str) -> Option<String> {
+    let start = name.trim_end_matches(|character: char| character.is_ascii_digit()).len();
+    name[start..].parse::<u32>().ok().map(|number| number.to_string())
+}
+
 /// The names of all nodes on one line each, for a sentence or a table in a picture.
 #[derive(Clone, Debug, Default)]
 pub struct ShortNames(Vec<(NodeId, String)>);
@@ -277,6 +344,35 @@ mod tests {
         let fitted = fit(&names(&["etcd-prod-eu-west-1a-001", "db"]), font(FOREGROUND, 11.0).bold(), space);
         assert_eq!(fitted[0].lines, ["etcd-prod-eu-", "west-1a-001"]);
         assert_eq!(fitted[1].lines, ["db"]);
+    }
+
+    #[test]
+    fn font_shrinks_before_a_word_breaks() {
+        let preferred = font(FOREGROUND, 12.0).bold();
+        let space = Size { width: preferred.width("Ann") * 0.85, height: 40.0 };
+        assert_eq!(fit(&names(&["Ann", "0"]), preferred, space)[0].lines, ["Ann"]);
+    }
+
+    #[test]
+    fn abbreviations_tell_the_nodes_apart_or_leave_the_ids() {
+        for (given, expected) in [
+            (&["0", "1", "2"][..], Some(["0", "1", "2"])),
+            (&["S1", "S2"], Some(["S1", "S2", "n3"])),
+            (&["etcd-0", "etcd-001", "etcd-12"], Some(["0", "1", "12"])),
+            (&["Oslo", "Lima", "Perth"], Some(["O", "L", "P"])),
+            (&["store-a", "store-b", "store-c"], Some(["a", "b", "c"])),
+            (&["eu-1", "us-1", "eu-2"], None),
+            (&["etcd-3", "etcd-4"], None),
+        ] {
+            let mut view = View::default();
+            for node in (1..=3).map(NodeId) {
+                view.nodes.insert(node, Default::default());
+            }
+            view.names.nodes = (1..).map(NodeId).zip(given.iter().map(|name| String::from(*name))).collect();
+            let abbreviations = Abbreviations::new(&view);
+            let texts = [1, 2, 3].map(|node| abbreviations.get(NodeId(node)));
+            assert_eq!(texts, expected.map_or([None; 3], |expected| expected.map(Some)), "{given:?}");
+        }
     }
 
     #[test]

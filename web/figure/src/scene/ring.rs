@@ -13,7 +13,8 @@ use quorumscope_view::members::MemberStatus;
 use quorumscope_view::view_model::{self, Conflict, RingStyle, RoleDisplay, ThreatDisplay};
 
 use super::geometry::{FixedDecimal, Lane, Point};
-use super::layout::Layout;
+use super::layout::{Layout, MAX_RING_NODES};
+use super::names::Abbreviations;
 use super::route::route;
 use super::sides::connected_components;
 
@@ -63,8 +64,10 @@ pub struct NodeShape {
     pub second_face_side: Option<f64>,
     /// Whether the node runs in a browser tab.
     pub is_tab: bool,
-    /// The name that an author or a tab's user has chosen. The id is then drawn small.
+    /// The name that an author or a tab's user has chosen.
     pub name: Option<String>,
+    /// The part of the name that replaces the id in the circle. Without one, a named node's id is drawn small.
+    pub abbreviation: Option<String>,
     /// The name of the node's zone.
     pub zone_name: Option<String>,
     /// A description of the node's proven misbehaviour, if any.
@@ -159,6 +162,7 @@ fn format_latency(low: TimeDelta, high: TimeDelta) -> String {
 pub fn nodes(view: &View, layout: &Layout) -> Vec<NodeShape> {
     let members = view.members();
     let conflict = find_conflict(view);
+    let abbreviations = Abbreviations::new(view);
     let mut shapes = Vec::new();
     for (id, node) in &view.nodes {
         let Some(position) = layout.node_position(*id) else { continue };
@@ -175,6 +179,7 @@ pub fn nodes(view: &View, layout: &Layout) -> Vec<NodeShape> {
             second_face_side: view.equivocation(*id).map(|equivocation| second_face_side(&equivocation, layout)),
             is_tab: view.tabs.contains(*id),
             name: view.names.given(Endpoint::Node(*id)).map(String::from),
+            abbreviation: abbreviations.get(*id).map(String::from),
             zone_name: view.names.zone_index(*id).and_then(|zone| view.names.zones()[zone].name.clone()),
             conviction: view_model::conviction_display(view, *id).map(|verdict| verdict.text),
             conflict_label: conflict.as_ref().and_then(|conflict| conflict_label(conflict, *id)),
@@ -238,6 +243,8 @@ pub struct LaneShape {
     pub lane: Lane,
     /// Whether messages can pass in this direction.
     pub state: LaneState,
+    /// Whether the picture has this lane even if it is not selected.
+    pub is_shown: bool,
 }
 
 /// The state of one direction of a link.
@@ -260,29 +267,57 @@ pub enum LaneState {
 pub fn lanes(view: &View, layout: &Layout) -> Vec<LaneShape> {
     let is_running = |id: &NodeId| view.nodes.get(id).is_some_and(is_alive);
     let groups = groups(view);
-    let are_connected =
-        |first: &NodeId, second: &NodeId| groups.iter().any(|group| group.contains(first) && group.contains(second));
     let mut lanes = Vec::new();
     for from in view.nodes.keys() {
+        let side = groups.iter().find(|group| group.contains(from)).map_or(&[][..], Vec::as_slice);
+        let sketch = Sketch::of(view, side);
         for to in view.nodes.keys().filter(|to| *to != from) {
             let (sender, receiver) = (Endpoint::Node(*from), Endpoint::Node(*to));
             let Some(mut lane) = layout.lane(sender, receiver) else { continue };
             let state = match (is_cut(view, *from, *to), is_cut(view, *to, *from)) {
-                (true, true) if are_connected(from, to) => LaneState::Cut,
+                (true, true) if side.contains(to) => LaneState::Cut,
                 (true, true) => LaneState::Apart,
                 (true, false) => LaneState::CutOneWay,
                 (false, _) if !is_running(from) || !is_running(to) => LaneState::Idle,
                 (false, _) => LaneState::Open,
             };
-            // In a row of nodes, the one in the middle would hide the cut.
-            if matches!(state, LaneState::Cut | LaneState::CutOneWay) && passes_behind_node(lane, layout, [*from, *to])
-            {
+            let is_shown = match state {
+                // One line stands for both directions of a link that works.
+                LaneState::Open | LaneState::Idle => {
+                    sketch.has_working_links && (from < to || is_cut(view, *to, *from))
+                }
+                LaneState::Cut => sketch.has_cut_links,
+                LaneState::CutOneWay => true,
+                LaneState::Apart => false,
+            };
+            // In a row of nodes, the one in the middle would hide the link.
+            if is_shown && passes_behind_node(lane, layout, [*from, *to]) {
                 lane = route(layout, &[], sender, receiver).unwrap_or(lane);
             }
-            lanes.push(LaneShape { from: *from, to: *to, lane, state });
+            lanes.push(LaneShape { from: *from, to: *to, lane, state, is_shown });
         }
     }
     lanes
+}
+
+/// The links that the picture draws among the nodes of one side. A side without cuts needs none.
+struct Sketch {
+    /// Whether the links that work are drawn. A large cluster with few cuts has too many of them.
+    has_working_links: bool,
+    /// Whether the links that are cut in both directions are drawn. They are while they are the exception.
+    has_cut_links: bool,
+}
+
+impl Sketch {
+    fn of(view: &View, side: &[NodeId]) -> Self {
+        let is_inside = |endpoint: &Endpoint| matches!(endpoint, Endpoint::Node(node) if side.contains(node));
+        let cut_count = view.cut.iter().filter(|(from, to)| is_inside(from) && is_inside(to)).count();
+        let are_cuts_rare = 2 * cut_count < side.len() * side.len().saturating_sub(1);
+        Self {
+            has_working_links: cut_count > 0 && (side.len() <= MAX_RING_NODES || !are_cuts_rare),
+            has_cut_links: are_cuts_rare,
+        }
+    }
 }
 
 fn passes_behind_node(lane: Lane, layout: &Layout, ends: [NodeId; 2]) -> bool {
@@ -328,6 +363,30 @@ mod tests {
 
     fn cut_link(view: &mut View, from: u32, to: u32) {
         view.cut.insert((Endpoint::Node(NodeId(from)), Endpoint::Node(NodeId(to))));
+    }
+
+    #[test]
+    fn cuts_without_a_partition_show_the_links_that_work() {
+        let shown = |node_count: u32, cut_pairs: &[(u32, u32)], state: LaneState| {
+            let mut view = running_cluster(node_count);
+            for (first, second) in cut_pairs {
+                cut_link(&mut view, *first, *second);
+                cut_link(&mut view, *second, *first);
+            }
+            let lanes = lanes(&view, &layout(Size::default(), node_count));
+            Vec::from_iter(
+                lanes.iter().filter(|lane| lane.is_shown && lane.state == state).map(|lane| (lane.from.0, lane.to.0)),
+            )
+        };
+        let sparse = [(4, 1), (4, 3), (4, 5), (5, 1), (5, 2)];
+        assert_eq!(shown(5, &sparse, LaneState::Open), [(1, 2), (1, 3), (2, 3), (2, 4), (3, 5)]);
+        assert_eq!(shown(5, &sparse, LaneState::Cut), []);
+
+        assert_eq!(shown(3, &[(1, 3)], LaneState::Open), [(1, 2), (2, 3)]);
+        assert_eq!(shown(3, &[(1, 3)], LaneState::Cut), [(1, 3), (3, 1)]);
+        assert_eq!(shown(3, &[(1, 3), (2, 3)], LaneState::Open), [], "a partition needs no lines");
+        assert_eq!(shown(12, &[(1, 3)], LaneState::Open), []);
+        assert_eq!(shown(12, &[(1, 3)], LaneState::Cut), [(1, 3), (3, 1)]);
     }
 
     #[test]

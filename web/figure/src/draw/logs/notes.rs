@@ -12,6 +12,7 @@ use crate::draw::wording;
 use crate::scene::columns::Column;
 use crate::scene::geometry::Point;
 use crate::scene::layout::Anchor;
+use crate::scene::names::Abbreviations;
 use crate::scene::table::Row;
 use crate::shape::colour::{BACKGROUND, BAD, FAINT, FOREGROUND, GOOD, SOFT};
 use crate::shape::{Font, Layer, Shape, fill, font, stroke, tint};
@@ -61,7 +62,8 @@ fn draw_note(view: &View, note: &LogNote, left: f64) -> (Shape, f64) {
     let mut shapes = vec![label(Point::new(left, 0.0), &note.title, small(FOREGROUND))];
     let mut x = left + small(FOREGROUND).width(&note.title) + TEXT_GAP;
     let seat_style = TallyStyle { form: Form::Seats, font_size: SMALL, colour: FOREGROUND };
-    shapes.extend(seat_style.draw_seats(&note.seats, Point::new(x + PITCH * SMALL / 2.0, 0.0)));
+    let first_seat = Point::new(x + PITCH * SMALL / 2.0, 0.0);
+    shapes.extend(seat_style.draw_seats(&note.seats, &Abbreviations::new(view), first_seat));
     x += note.seats.len() as f64 * PITCH * SMALL;
     for (name, is_counted) in &note.slots {
         let font = font(if *is_counted { BACKGROUND } else { SOFT }, SMALL);
