@@ -47,6 +47,49 @@ test("an episode replays, and a caption leads to its rule", async ({ page }) => 
   await page.locator("[data-panel=debugger]").waitFor();
 });
 
+test("Back returns from a rule to the first screen", async ({ page }) => {
+  await page.getByTestId("show-rule").click();
+  await page.locator("[data-panel=debugger]").waitFor();
+  await page.goBack();
+  await page.getByTestId("home").waitFor();
+});
+
+test("Space pauses after a click on a fault, and repeats one that a key has pressed", async ({ page }) => {
+  const crashed = page.locator("[data-node][data-status=crashed]");
+  await page.getByTestId("crash-leader").click();
+  await expect(crashed).toHaveCount(1);
+  await page.locator(LEADER).waitFor();
+  await page.keyboard.press("Space");
+  await expect(page.getByTestId("play")).toHaveAttribute("aria-label", "Play");
+  await expect(crashed).toHaveCount(1);
+
+  await page.getByTestId("cut-network").press("Space");
+  await page.getByTestId("quorum").first().waitFor();
+  await expect(page.getByTestId("cut-network")).toBeFocused();
+});
+
+test("translated text follows the run", async ({ page }) => {
+  // Like Chromium's translator, this replaces each text node with an element, and translates new text as it appears.
+  await page.evaluate(() => {
+    const translate = () => {
+      const walker = document.createTreeWalker(document.querySelector("main"), NodeFilter.SHOW_TEXT);
+      const nodes = [];
+      while (walker.nextNode()) nodes.push(walker.currentNode);
+      for (const node of nodes.filter((node) => node.data && !node.parentElement.closest("svg, font, select"))) {
+        node.before(Object.assign(document.createElement("font"), { textContent: node.data.toUpperCase() }));
+        node.remove();
+      }
+    };
+    translate();
+    setInterval(translate, 30);
+  });
+  await expect(page.getByTestId("score")).toHaveText(/^[4-9] WRITES COMMITTED, 0 SAFETY VIOLATIONS$/);
+  await page.getByTestId("crash-leader").click();
+  await expect(page.getByTestId("episode-line").last()).toHaveText(/^N\d BECAME LEADER IN TERM [^.]*\.$/);
+  await page.getByTestId("protocol-pbft").click();
+  await expect(page.getByTestId("crash-leader")).toHaveText("CRASH THE PRIMARY");
+});
+
 onScreens([PHONE], () => {
   test("a phone can crash a node, switch protocol, make a node lie and cut the network", async ({ page }) => {
     await page.getByTestId("node-n2").locator(".body").tap({ force: true });

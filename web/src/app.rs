@@ -419,11 +419,8 @@ impl App {
         };
         // While the screen is blanked, the content behind the overlay must not receive keys or focus.
         let inert = model.is_blank;
-        let focus = self.focus.clone();
-        let onchange = Callback::from(move |_: Event| focus.blur_select_after_click());
-        let onclick = Callback::from(|event: MouseEvent| js::blur_clicked_control(&event));
         html! {
-            <div class={self.page_classes()} style={self.lecture_zoom_style()} {onclick} {onchange}>
+            <div class={self.page_classes()} style={self.lecture_zoom_style()}>
                 { self.page_header(true) }
                 <main ref={self.stage_ref.clone()} class={classes!("stage", views_class, self.has_table_beside().then_some("table-beside"), model.player().computing().map(|_| "computing"))} {inert} aria-busy={(!model.run().has_reached_seek_target()).to_string()} aria-label={regions::STAGE}>
                     if let Some(pair) = model.player().pair() { { self.comparison_stage(pair) } } else {

@@ -9,8 +9,7 @@ use std::rc::Rc;
 use wasm_bindgen::JsCast;
 use wasm_bindgen::prelude::*;
 use web_sys::{
-    Element, Event, HtmlElement, KeyboardEvent, MouseEvent, PointerEvent, ScrollIntoViewOptions, ScrollLogicalPosition,
-    SvgElement, Window,
+    Element, Event, HtmlElement, KeyboardEvent, PointerEvent, ScrollIntoViewOptions, ScrollLogicalPosition, Window,
 };
 use yew::Callback;
 
@@ -106,14 +105,12 @@ fn active_element() -> Option<Element> {
     window()?.document()?.active_element()
 }
 
-/// Blurs the focused element if it has one of these tags, so that keys go to the page again. Returns whether it did.
-pub fn blur_field(tags: &[&str]) -> bool {
-    let Some(focused) = active_element() else { return false };
-    if !tags.contains(&focused.tag_name().as_str()) {
-        return false;
+/// Blurs the focused element if it matches `selector`, so that keys go to the page again.
+pub fn blur_if_matching(selector: &str) {
+    if let Some(focused) = active_element().filter(|focused| focused.matches(selector) == Ok(true)) {
+        // An SVG element has the same method, and a failed blur is harmless.
+        let _ = focused.unchecked_into::<HtmlElement>().blur();
     }
-    let Ok(field) = focused.dyn_into::<HtmlElement>() else { return false };
-    field.blur().is_ok()
 }
 
 /// Reads a value from `localStorage`.
@@ -270,23 +267,6 @@ impl SizeWatch {
 impl Drop for SizeWatch {
     fn drop(&mut self) {
         self.observer.disconnect();
-    }
-}
-
-/// Blurs a clicked control so that keyboard shortcuts reach the page again. Keyboard activation keeps the focus.
-pub fn blur_clicked_control(event: &MouseEvent) {
-    let is_pointer_click = event.detail() > 0;
-    if !is_pointer_click {
-        return;
-    }
-    let Some(active) = active_element() else { return };
-    if active.tag_name() == "BUTTON" || active.has_attribute("data-keys") {
-        if let Some(element) = active.dyn_ref::<HtmlElement>() {
-            // A failed blur is harmless.
-            let _ = element.blur();
-        } else if let Some(element) = active.dyn_ref::<SvgElement>() {
-            let _ = element.blur();
-        }
     }
 }
 

@@ -11,11 +11,11 @@ use super::text;
 use super::view::{ListProps, PanelProps, list, panel};
 use crate::app::App;
 use crate::glossary::view::Glossary;
+use crate::lesson;
 use crate::model::{Action, Notice};
 use crate::parts::click_handler;
 use crate::parts::part::memoized;
 use crate::text::regions;
-use crate::{js, lesson};
 
 /// The storage key of the solved challenges.
 pub(crate) const SOLVED_KEY: &str = "quorumscope.challenges";
@@ -47,7 +47,7 @@ impl App {
         );
         let style = self.lecture_zoom_style();
         html! {
-            <div key="challenges" {class} {style} onclick={Callback::from(|event: MouseEvent| js::blur_clicked_control(&event))}>
+            <div key="challenges" {class} {style}>
                 { self.page_header(false) }
                 if let Some(challenge) = challenge { { self.open_challenge_view(challenge) } } else {
                     <main key="list" class="lessons" inert={model.is_blank} aria-label={text::CHALLENGES}>

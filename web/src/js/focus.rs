@@ -2,21 +2,26 @@
 //!
 //! A page has dozens of glossary terms and log entries. All terms in a region share one tab stop, and so do the entries
 //! of one index. The up and down arrows move within the group ("roving tabindex"). If a key removes the focused
-//! element, its replacement gets the focus.
+//! element, its replacement gets the focus. A control that a pointer has used loses the focus, so that Space and Enter
+//! reach the page's shortcuts instead of pressing it again.
 
 use core::cell::RefCell;
 use std::rc::Rc;
 
 use wasm_bindgen::JsCast as _;
-use web_sys::{Element, Event, HtmlElement, KeyboardEvent};
+use web_sys::{Element, Event, HtmlElement, KeyboardEvent, MouseEvent};
 
-use super::{active_element, blur_field, listen, window};
+use super::{active_element, blur_if_matching, listen, window};
 
 /// Elements in one region with the same value of this attribute share a tab stop.
 const STOP_ATTRIBUTE: &str = "data-stop";
 
 /// The controls that can take over the focus from a removed element.
 const FOCUSABLE_CONTROLS: &str = "button:enabled, input, select, summary, [tabindex='0']:not(.word)";
+
+/// The controls that lose the focus after a pointer's click, and those that lose it once a pointer has changed them.
+const CLICKED_CONTROLS: &str = "button, [data-keys], main summary";
+const CHANGED_CONTROLS: &str = "select, input[type=checkbox]";
 
 /// Tracks the keyboard focus.
 #[derive(Clone, Default)]
@@ -37,6 +42,8 @@ impl Focus {
         let focus = Self::default();
         let tracker = focus.clone();
         listen(&["mousedown", "keydown", "focusin"], move |event| tracker.on_event(&event));
+        let tracker = focus.clone();
+        listen(&["click", "change"], move |event| tracker.blur_after_pointer(&event));
         focus
     }
 
@@ -72,11 +79,14 @@ impl Focus {
         }
     }
 
-    /// Blurs a `<select>` after a pointer selection, so that shortcuts reach the page again. A keyboard selection keeps
-    /// the focus.
-    pub fn blur_select_after_click(&self) {
-        if !self.0.borrow().is_keyboard_input {
-            blur_field(&["SELECT"]);
+    fn blur_after_pointer(&self, event: &Event) {
+        let (is_from_pointer, controls) = match event.dyn_ref::<MouseEvent>() {
+            // A key or a screen reader clicks without a count.
+            Some(click) => (click.detail() > 0, CLICKED_CONTROLS),
+            None => (!self.0.borrow().is_keyboard_input, CHANGED_CONTROLS),
+        };
+        if is_from_pointer {
+            blur_if_matching(controls);
         }
     }
 

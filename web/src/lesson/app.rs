@@ -19,7 +19,7 @@ use crate::parts::rich_text;
 use crate::scene::layout::Size;
 use crate::scene::sides::is_weakened;
 use crate::text::regions;
-use crate::{board, js, log_table};
+use crate::{board, log_table};
 
 /// The part of the lessons that the page shows.
 #[derive(Clone, Copy, PartialEq)]
@@ -120,7 +120,7 @@ impl App {
             (!is_answered).then_some("undecided")
         );
         html! {
-            <div key="learning" {class} style={self.lecture_zoom_style()} onclick={Callback::from(|event: MouseEvent| js::blur_clicked_control(&event))}>
+            <div key="learning" {class} style={self.lecture_zoom_style()}>
                 { self.page_header(false) }
                 <section class="slide" tabindex="-1" {inert} aria-label={text::PANEL}>
                     { memoized(PageProps { lesson_state: state.clone(), playing: model.player().playback.playing, is_embedded: model.preferences.is_embedded, on_action: self.on_action.clone() }, page) }

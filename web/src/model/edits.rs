@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use quorumscope_core::record::Command;
+use quorumscope_core::record::{Command, Direction, Endpoint};
 use quorumscope_core::rules::Rule;
 use quorumscope_core::types::NodeId;
 
@@ -18,6 +18,7 @@ use crate::document::Document;
 use crate::menu::model::MenuPage;
 use crate::scenarios::{self, papers};
 use crate::scene::motion::Micros;
+use crate::scene::ring;
 use crate::shared::Shared;
 use crate::timeline::playback::{MAX_SIMULATED_SCRIPT, OPENING_LEAD_MS, SETTLING_TIME, SIMULATE_AHEAD, SeekTarget};
 use crate::traces::model::Trace;
@@ -173,13 +174,34 @@ impl Player {
         }
     }
 
+    /// Makes the `chosen` nodes a side of their own. The other sides stay apart, and the cuts inside a side remain.
     fn partition(&mut self, chosen: &BTreeSet<NodeId>) -> Vec<Effect> {
-        let (inside, outside): (Vec<NodeId>, Vec<NodeId>) =
-            self.run().cursor.view.nodes.keys().copied().partition(|node| chosen.contains(node));
-        if inside.is_empty() || outside.is_empty() {
+        let view = &self.run().cursor.view;
+        let old_sides = ring::groups(view);
+        let mut sides = vec![Vec::from_iter(chosen.iter().copied())];
+        for side in &old_sides {
+            sides.push(side.iter().copied().filter(|node| !chosen.contains(node)).collect());
+        }
+        sides.retain(|side| !side.is_empty());
+        if chosen.is_empty() || sides.len() < 2 {
             return Vec::new();
         }
-        self.execute(Command::Partition(vec![inside, outside]))
+
+        // A partition replaces all earlier cuts.
+        let mut commands = Vec::new();
+        for (from, to) in &view.cut {
+            let is_within = |sides: &[Vec<NodeId>]| match (from, to) {
+                (Endpoint::Node(from), Endpoint::Node(to)) => {
+                    sides.iter().any(|side| side.contains(from) && side.contains(to))
+                }
+                (Endpoint::Client(_), _) | (_, Endpoint::Client(_)) => true,
+            };
+            if is_within(&old_sides) && is_within(&sides) {
+                commands.push(Command::Cut(Direction { from: *from, to: *to }));
+            }
+        }
+        commands.insert(0, Command::Partition(sides));
+        commands.into_iter().flat_map(|command| self.execute(command)).collect()
     }
 
     pub(crate) fn execute(&mut self, command: Command) -> Vec<Effect> {

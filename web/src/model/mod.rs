@@ -9,6 +9,7 @@
 //! change it, are in the feature's module `model`.
 
 use crate::challenge::model::{ChallengeScreen, Game};
+use crate::document::Document;
 use crate::home::model::Home;
 use crate::lesson::model::{LessonScreen, LessonState};
 use crate::narration;
@@ -49,6 +50,8 @@ pub struct Model {
     pub is_blank: bool,
     /// The scenario list's filter text and highlighted index. `None` while the list is closed.
     pub scenario_list: Option<(String, usize)>,
+    /// The run and the moment at which the visitor left the first screen for a rule.
+    home_bookmark: Option<(Document, cursor::CursorLocation)>,
 }
 
 /// A screen of the page, with its state.
@@ -127,6 +130,7 @@ impl Model {
             preferences,
             is_blank: false,
             scenario_list: None,
+            home_bookmark: None,
         }
     }
 
@@ -242,6 +246,7 @@ impl Model {
                 return self.show_challenge(challenge, &moves);
             }
             Action::Narration(action @ narration::model::NarrationAction::ShowRule(_)) if self.home().is_some() => {
+                self.home_bookmark = Some((self.run().scenario.clone(), self.run().cursor.location()));
                 self.continue_home_in_laboratory();
                 return self.player_mut().on_narration_action(action);
             }

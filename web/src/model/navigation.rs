@@ -156,7 +156,7 @@ impl Model {
             return home.switch_to(protocol.unwrap_or(Home::FIRST_PROTOCOL));
         }
         let mut home = Home::new(self.next_player(), template, self.preferences.pace);
-        let effects = home.open(protocol, &self.laboratory.player);
+        let effects = home.open(protocol, &self.laboratory.player, self.home_bookmark.take());
         self.screen = Screen::Home(home);
         effects
     }

@@ -6,7 +6,7 @@ use quorumscope_core::machine::any::AnyCommand;
 use quorumscope_core::machine::any::MachineKind;
 use quorumscope_core::machine::kv::Operation;
 use quorumscope_core::membership::MembershipChange;
-use quorumscope_core::record::{Body, Command, Record, Role};
+use quorumscope_core::record::{Body, Command, Direction, Endpoint, Record, Role};
 use quorumscope_core::types::{MonoTime, NodeId, RecordId, Time};
 use quorumscope_lab::scenario::Scenario;
 use quorumscope_lab::state::Liveness;
@@ -195,6 +195,28 @@ fn partition_tool_splits_and_heals() {
     assert_eq!(crate::scene::ring::groups(&page.model.run().cursor.view).len(), 2);
     page.dispatch(Action::Execute(Command::Heal));
     assert_eq!(crate::scene::ring::groups(&page.model.run().cursor.view).len(), 1);
+}
+
+#[test]
+fn second_partition_keeps_earlier_sides_and_cuts() {
+    let mut page = Page::with_first_scenario();
+    page.dispatch(Action::Open { scenario: "protocol = 'raft'\nnodes = 9".into(), at: Some(Micros(400_000.0)) });
+    let partition = |page: &mut Page, side: &[u32]| {
+        page.dispatch(Action::Tool(Tool::Partition(side.iter().copied().map(NodeId).collect())));
+        page.dispatch(Action::ConfirmChoice);
+        let sides = crate::scene::ring::groups(&page.model.run().cursor.view);
+        Vec::from_iter(sides.iter().map(|side| Vec::from_iter(side.iter().map(|node| node.0))))
+    };
+    let link = Direction { from: Endpoint::Node(NodeId(8)), to: Endpoint::Node(NodeId(9)) };
+    page.dispatch(Action::Execute(Command::Cut(link)));
+
+    partition(&mut page, &[1, 2, 3]);
+    assert_eq!(partition(&mut page, &[4, 5, 6]), [[1, 2, 3], [4, 5, 6], [7, 8, 9]]);
+    assert_eq!(partition(&mut page, &[3, 4]), [&[1, 2][..], &[3, 4], &[5, 6], &[7, 8, 9]]);
+    assert!(page.model.run().cursor.view.cut.contains(&(link.from, link.to)));
+
+    page.dispatch(Action::Undo);
+    assert_eq!(crate::scene::ring::groups(&page.model.run().cursor.view).len(), 3, "a partition is one edit");
 }
 
 #[test]

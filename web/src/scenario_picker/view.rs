@@ -64,7 +64,7 @@ impl Handlers {
                 js::shell::navigate(url);
             }
         }
-        js::blur_field(&["INPUT"]);
+        js::blur_if_matching("input");
     }
 
     fn on_key(&self, event: &KeyboardEvent) {

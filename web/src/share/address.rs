@@ -18,6 +18,7 @@ use crate::lesson::model::LessonAction;
 use crate::model::cursor::CursorLocation;
 use crate::model::selection::Views;
 use crate::model::{Action, Effect, Model, Screen};
+use crate::narration::model::NarrationAction;
 
 /// The delay before the URL follows the cursor, in milliseconds. Browsers rate-limit history updates.
 pub(crate) const WRITE_DELAY_MS: i32 = 700;
@@ -151,7 +152,10 @@ impl<H: History> Address<H> {
                 | Action::Lesson(LessonAction::Open(..) | LessonAction::Leave)
                 | Action::Pair(PairAction::Open(_) | PairAction::Keep(_))
         );
-        if !is_new_page {
+        // A lesson and a challenge open the debugger beside their own page.
+        let leaves_for_rule = matches!(action, Action::Narration(NarrationAction::ShowRule(_)))
+            && matches!(model.screen, Screen::Home(_) | Screen::Laboratory);
+        if !is_new_page && !leaves_for_rule {
             return;
         }
         if self.pending_update.is_none() && shows_linkable_moment(model) {

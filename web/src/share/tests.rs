@@ -23,6 +23,7 @@ use crate::model::faults::Fault;
 use crate::model::selection::{Selection, Sheet, Views};
 use crate::model::speed::Speed;
 use crate::model::{Action, Effect, Model};
+use crate::narration::model::NarrationAction;
 use crate::scene::motion::{Micros, Pace};
 use crate::source::simulation::Engine;
 use crate::source::{Capabilities, Request, Response};
@@ -266,6 +267,29 @@ fn watched_first_screen_leaves_nothing_to_undo() {
         tab.follow_link(&next);
         assert!(tab.model.is_laboratory(), "{next}");
         assert!(!tab.model.player().can_undo(), "{next}");
+    }
+}
+
+#[test]
+fn back_returns_from_a_rule_to_the_same_moment() {
+    for fragment in ["", "#protocol=pbft", "#laboratory"] {
+        let mut tab = Tab::load(fragment);
+        if !tab.model.player().playback.playing {
+            tab.dispatch(Action::TogglePlay);
+        }
+        let rule = (0..10_000).find_map(|_| {
+            tab.dispatch(Action::Frame(20.0));
+            tab.model.run().narration.caption.rule
+        });
+        let moment = |tab: &Tab| (tab.model.is_laboratory(), tab.model.run().cursor.position);
+        let before = moment(&tab);
+
+        tab.dispatch(Action::Narration(NarrationAction::ShowRule(rule.expect("a caption has a rule"))));
+        assert_eq!(tab.model.player().sheet, Some(Sheet::Debugger), "{fragment}");
+        tab.dispatch(Action::StepBack);
+        assert_ne!(moment(&tab), before, "{fragment}");
+        tab.go_back();
+        assert_eq!(moment(&tab), before, "{fragment}");
     }
 }
 

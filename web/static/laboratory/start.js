@@ -76,7 +76,7 @@ function keepUntilRunning(still) {
   const observer = new MutationObserver(() => {
     if (!document.querySelector(".app:not(.starting)")) return;
     observer.disconnect();
-    const focused = still.querySelector(":focus")?.getAttribute("data-action");
+    const focused = still.querySelector(":focus-visible")?.getAttribute("data-action");
     still.remove();
     /** @type {HTMLElement | null} */ (document.querySelector(`.home [data-action="${focused}"]`))?.focus();
     const clicked = still.dataset.clicked && document.querySelector(`.home ${still.dataset.clicked}`);

@@ -135,8 +135,13 @@ impl Home {
     }
 
     /// Plays a copy of the run that the suspended `laboratory` holds, if that came from here and fits `protocol`.
-    /// Otherwise starts a new run.
-    pub(crate) fn open(&mut self, protocol: Option<ProtocolName>, laboratory: &Player) -> Vec<Effect> {
+    /// Otherwise starts a new run. If the copy is the run of `bookmark`, it plays from that moment.
+    pub(crate) fn open(
+        &mut self,
+        protocol: Option<ProtocolName>,
+        laboratory: &Player,
+        bookmark: Option<(Document, CursorLocation)>,
+    ) -> Vec<Effect> {
         let run = laboratory.run();
         if let Some(SeekTarget::Location(location)) = run.seek_target
             && let Some(scenario) = run.scenario.parsed()
@@ -145,6 +150,10 @@ impl Home {
             && is_home_run(scenario)
         {
             self.protocol = scenario.protocol;
+            let location = match bookmark {
+                Some((marked_run, marked_location)) if marked_run == run.scenario => marked_location,
+                Some(_) | None => location,
+            };
             let effects = self.load(run.scenario.clone(), Some(location));
             self.player.playback.speed = laboratory.playback.speed;
             return effects;
