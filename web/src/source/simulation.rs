@@ -126,6 +126,8 @@ impl Engine {
         let Some(mut run) = self.run_at(at) else { return };
         match run.command(command) {
             Ok(()) => {
+                // A further command at this instant would discard the records of what this one has scheduled for it.
+                run.run_until(at);
                 while self.keyframes.back().is_some_and(|keyframe| keyframe.simulation().now() > at) {
                     self.keyframes.pop_back();
                 }
