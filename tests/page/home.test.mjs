@@ -5,14 +5,23 @@ import { DESKTOP, axe, expect, onScreens, reducedMotion, test } from "../browser
 const PHONE = { viewport: { width: 390, height: 664 }, colorScheme: "light", hasTouch: true, isMobile: true };
 const LEADER = '[data-role="leader"][data-status="up"]';
 
+/** Presses *Next* until the caption has `text`. Each second press skips the step's animation. */
+async function stepUntil(page, text) {
+  await expect(async () => {
+    if (!(await page.getByTestId("hint").textContent()).includes(text)) await page.getByTestId("next").dblclick();
+    await expect(page.getByTestId("hint")).toContainText(text, { timeout: 50 });
+  }).toPass({ intervals: [0] });
+}
+
 test.beforeEach(async ({ lab, page }) => {
   await lab.visit("");
   await page.locator(LEADER).waitFor();
 });
 
-test("a write commits without input, and one key press brings a new leader", async ({ page }) => {
+test("a write commits without input, and one key press brings a new leader", async ({ lab, page }) => {
   await page.getByTestId("message").filter({ hasText: "x=3" }).first().waitFor();
   await page.getByTestId("score").getByText("3 writes committed, 0 safety violations").waitFor();
+  await lab.speedUp();
   const old = await page.locator(LEADER).getAttribute("data-node");
   await page.getByTestId("crash-leader").press("Enter");
   await page.locator(`[data-node=${old}][data-status=crashed]`).waitFor();
@@ -24,12 +33,39 @@ test("a write commits without input, and one key press brings a new leader", asy
   expect(new URL(page.url()).hash).toBe("");
 });
 
+test("the buttons, the arrow keys and a remote go from step to step", async ({ lab, page }) => {
+  const expectStep = async (headline) => {
+    await expect(lab.hint.locator("b")).toHaveText(headline);
+    await expect(page.getByTestId("play")).toHaveAttribute("aria-label", "Play");
+  };
+  const place = await page.getByTestId("next").boundingBox();
+  await stepUntil(page, "committed");
+  await page.getByTestId("back").click();
+  await expectStep("n2, n3, n4 and n5 appended x=3 too.");
+  await lab.press("ArrowRight");
+  await expectStep("n1 committed x=3.");
+  await lab.press("PageDown");
+  await expectStep("Ann has the result of x=3.");
+  await lab.press("PageUp", "ArrowLeft");
+  await expectStep("n2, n3, n4 and n5 appended x=3 too.");
+  expect(await page.getByTestId("next").boundingBox()).toEqual(place);
+
+  await lab.speedUp();
+  await expect(page.getByTestId("speed")).toHaveValue("6");
+  await page.getByTestId("speed").selectOption({ label: "steps" });
+  await lab.press("Space");
+  await expect(lab.hint).toContainText("n1 committed x=3.");
+  await expect(page.getByTestId("play")).toHaveAttribute("aria-label", "Pause");
+});
+
 test("two liars break agreement, and the visitor starts over", async ({ page }) => {
   await page.getByTestId("protocol-pbft").click();
   await page.getByRole("button", { name: "Make the primary lie" }).click();
+  await stepUntil(page, "two different proposals");
   await page.getByTestId("face-n1").filter({ hasText: "told n4" }).waitFor();
   await page.getByRole("button", { name: "Make a second server lie" }).click();
-  await page.getByTestId("violation-banner").waitFor({ timeout: 60_000 });
+  await stepUntil(page, "is violated");
+  await page.getByTestId("violation-banner").waitFor();
   await page.getByTestId("start-over").click();
   await expect(page.locator(".mask, [data-testid=violation-banner]")).toHaveCount(0);
 });
@@ -37,12 +73,11 @@ test("two liars break agreement, and the visitor starts over", async ({ page }) 
 test("an episode replays, and a caption leads to its rule", async ({ page }) => {
   const caption = page.getByTestId("hint");
   await page.getByTestId("crash-leader").click();
-  await caption.getByText("became leader in term").waitFor();
-  await page.getByTestId("episode-line").first().click();
+  await stepUntil(page, "became leader in term");
+  await page.getByTestId("episode-line").filter({ hasText: "crashed" }).click();
   await caption.getByText("The leader, n1, crashed.").waitFor();
   await expect(page.getByTestId("phases").locator("[aria-current]")).toHaveText("Timeout");
-  await caption.getByText("became candidate").waitFor();
-  await page.getByTestId("play").click();
+  await stepUntil(page, "became candidate");
   await page.getByTestId("show-rule").click();
   await page.locator("[data-panel=debugger]").waitFor();
 });
@@ -54,7 +89,8 @@ test("Back returns from a rule to the first screen", async ({ page }) => {
   await page.getByTestId("home").waitFor();
 });
 
-test("Space pauses after a click on a fault, and repeats one that a key has pressed", async ({ page }) => {
+test("Space pauses after a click on a fault, and repeats one that a key has pressed", async ({ lab, page }) => {
+  await lab.speedUp();
   const crashed = page.locator("[data-node][data-status=crashed]");
   await page.getByTestId("crash-leader").click();
   await expect(crashed).toHaveCount(1);
@@ -68,7 +104,8 @@ test("Space pauses after a click on a fault, and repeats one that a key has pres
   await expect(page.getByTestId("cut-network")).toBeFocused();
 });
 
-test("translated text follows the run", async ({ page }) => {
+test("translated text follows the run", async ({ lab, page }) => {
+  await lab.speedUp();
   // Like Chromium's translator, this replaces each text node with an element, and translates new text as it appears.
   await page.evaluate(() => {
     const translate = () => {
@@ -112,8 +149,7 @@ onScreens([PHONE], () => {
     const picture = page.getByTestId("home").locator(".picture");
     const bounds = await picture.boundingBox();
     await page.getByTestId("crash-leader").tap();
-    await page.getByTestId("hint").getByText("became leader in term").waitFor();
-    await page.getByTestId("play").tap();
+    await stepUntil(page, "became leader in term");
     await page.getByText("What happened").tap();
     await expect(page.getByTestId("episode-line").last()).toBeInViewport();
     expect(await picture.boundingBox()).toEqual(bounds);

@@ -73,14 +73,14 @@ onScreens([PROJECTOR, light(PROJECTOR)], () => {
   });
 });
 
-test("the presenter jumps between marks and blanks the screen", async ({ lab, page }) => {
+test("the presenter goes from step to step and blanks the screen", async ({ lab, page }) => {
   await lab.open();
   await lab.press("l");
   const start = await lab.state();
   await lab.press("PageDown");
   const first = await lab.until(({ playing, seconds }) => !playing && seconds > start.seconds);
   await expect(lab.hint).toContainText("candidate");
-  await lab.checkScreen("first mark");
+  await lab.checkScreen("first step");
 
   // A second press during playback jumps straight to the target.
   await lab.press("PageDown", "PageDown");

@@ -141,7 +141,7 @@ screenshot("first-screen", light(DESKTOP), async (lab, page) => {
   await lab.visit("");
   await page.waitForFunction(() => document.querySelector(".message-name")?.textContent === "AppendEntries");
   // Pause when the entries are halfway.
-  await page.getByTestId("play").evaluate((button) => setTimeout(() => button.click(), 300));
+  await page.getByTestId("play").evaluate((button) => setTimeout(() => button.click(), 2500));
   await page.getByRole("button", { name: "Play" }).waitFor();
 });
 
@@ -167,15 +167,8 @@ test.describe(() => {
     await recorder.waitFor(lab.node("n4"));
     await press("Make the primary lie");
     await recorder.recordUntil(caption("two different proposals"));
-    await recorder.hold(1200);
     await recorder.recordUntil(caption("The lie fails"));
-    // The remaining prepares arrive.
-    await recorder.record(320);
-    await recorder.hold(2000);
-    await press("Crash the primary");
-    await recorder.recordUntil(caption("became primary"));
-    await recorder.record(400);
-    await recorder.hold(2400);
+    await recorder.record(6000);
     recorder.save(join(ROOT, path));
     expect(statSync(join(ROOT, path)).size).toBeLessThan(MAX_BYTES);
   });

@@ -501,10 +501,11 @@ impl App {
         let run = player.run();
         let stage_times = if self.model.is_laboratory() { self.model.laboratory.stage_times() } else { None };
         let following = if run.is_live() && !run.is_disconnected() { Some(player.playback.following) } else { None };
+        let by_steps = (self.model.is_laboratory() && player.has_steps()).then(|| player.plays_by_steps());
         html! {
             <TimelineBar second_run={self.second_lane()} marks={run.cursor.marks.clone()} hits={player.events.hits().or(stage_times)}
                 protocol={run.cursor.view.protocol_name()} time={run.cursor.time} position={run.cursor.position} time_window={player.timeline_window()} zoomable=true
-                width={self.timeline_width} playing={player.playback.playing} {following} speed={player.playback.speed}
+                width={self.timeline_width} playing={player.playback.playing} {following} speed={player.playback.speed} {by_steps}
                 strip={self.timeline_ref.clone()} on_action={self.on_action.clone()} />
         }
     }

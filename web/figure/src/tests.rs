@@ -211,7 +211,7 @@ fn all_captions(source: &str) -> Vec<String> {
 fn narrator_gives_captions_with_reasons() {
     for (source, expected_texts) in [
         ("snapshot", ["so it sends its snapshot. The snapshot holds the state after entry", "n3 installed"]),
-        ("pbft-silent-primary", ["asked for view 1. Each reports what it has prepared.", "became primary of view 1"]),
+        ("pbft-silent-primary", ["asked for view 1. Each reports what it has prepared,", "became primary of view 1"]),
     ] {
         let captions = all_captions(source);
         let mut remaining = captions.iter();

@@ -152,7 +152,7 @@ fn marks_and_playback_cover_both_runs() {
 
     // Playing to the next mark pauses both runs there.
     page.dispatch(Action::Seek(Micros(649_000.0)));
-    page.dispatch(Action::PlayToMark);
+    page.dispatch(Action::Next);
     for _ in 0..40 {
         page.dispatch(Action::Frame(16.0));
     }

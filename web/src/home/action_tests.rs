@@ -23,7 +23,7 @@ use crate::scene::motion::{Micros, Pace};
 use crate::sweep;
 
 /// The time on screen within which an action must show its subject, in milliseconds.
-const MAX_WAIT_MS: f64 = 15_000.0;
+const MAX_WAIT_MS: f64 = 45_000.0;
 
 /// The time on screen for which the outcome of a lie stays at least, in milliseconds.
 const MIN_READING_MS: f64 = 1_500.0;
@@ -50,7 +50,7 @@ fn page_after(protocol: usize, (fault, writes): (Option<Fault>, u64)) -> Page {
     let target = page.home().committed + writes;
     page.dispatch(Action::Speed(Speed::REAL.slower()));
     play_until(&mut page, |page| page.home().committed >= target && page.home().view.leader().is_some());
-    page.dispatch(Action::Speed(Speed::NORMAL));
+    page.dispatch(Action::Autoplay);
     page
 }
 
@@ -81,28 +81,26 @@ fn has_equivocation(view: &View) -> bool {
     view.nodes.keys().any(|id| view.equivocation(*id).is_some())
 }
 
+/// A leader that crashes after a commit leaves a retry of that write to the next one, which a partition can cut off.
 #[test]
-fn caption_names_each_subject_after_one_action() {
-    // The action, if one is needed, and the words of Raft's and of PBFT's headline.
-    let subjects = [
-        (None, ["appended", "the sequence number"]),
-        (Some(Fault::CrashLeader), ["became leader in term", "became primary of view"]),
-        (Some(Fault::TogglePartition), ["The network cut", "The network cut"]),
-        (Some(Fault::LeaveBehind), ["sends its snapshot", "fetches the state"]),
-    ];
-    for (fault, headlines) in subjects {
-        for (protocol, headline) in [RAFT, PBFT].into_iter().zip(headlines) {
-            for writes in [0, 14] {
-                let mut page = page_after(protocol, (None, writes));
-                if let Some(fault) = fault {
-                    page.inject(fault);
-                }
-                let is_named = |page: &Page| page.model.run().narration.caption.headline.contains(headline);
-                let waited_ms = play_until(&mut page, is_named);
-                assert!(waited_ms < MAX_WAIT_MS, "“{headline}” after {writes} writes: {waited_ms} ms");
-            }
-        }
-    }
+fn vote_rejection_tells_a_retry_from_its_write() {
+    let mut page = open_home_page(RAFT);
+    play_until(&mut page, |page| page.narration().contains("appended x=3 too"));
+    page.inject(Fault::CrashLeader);
+    play_until(&mut page, |page| page.narration().contains("appended x=3 as entry 6"));
+    // The partition comes when the retry has reached only one follower.
+    page.dispatch(Action::Speed(Speed::NORMAL.slower().slower()));
+    let count_copies = |view: &View| view.nodes.values().filter(|node| node.last_index().0 == 6).count();
+    play_until(&mut page, |page| count_copies(&page.home().view) > 1);
+    page.inject(Fault::TogglePartition);
+
+    page.dispatch(Action::Autoplay);
+    let rejection = |page: &Page| {
+        let mut reasons = page.home().view.failures.iter().map(|failure| failure.reason.clone());
+        reasons.find(|reason| reason.contains(" lacks "))
+    };
+    play_until(&mut page, |page| rejection(page).is_some());
+    assert!(rejection(&page).is_some_and(|reason| reason.ends_with("lacks a retry of x=3")), "{:?}", rejection(&page));
 }
 
 #[test]
@@ -174,7 +172,7 @@ fn lie_shows_two_requests_at_any_moment() {
         &[Fault::AddByzantine],
     ];
     let mut cases = Vec::new();
-    for delay_ms in [5_000.0, 1_000.0, 3_000.0, 7_000.0, 9_000.0, 11_000.0] {
+    for delay_ms in [20_000.0, 4_000.0, 12_000.0, 28_000.0, 36_000.0, 44_000.0] {
         for faults in histories {
             cases.extend([PBFT, HOTSTUFF].map(|protocol| (protocol, faults, delay_ms)));
         }

@@ -40,6 +40,7 @@ impl App {
                         <div class="picture" ref={self.picture_ref.clone()}>if is_measured { { view::render_picture(home, model.preferences.pace, self.picture_size, &self.on_home) } }</div>
                         { self.phase_strip() }
                         <div class="narration">{ self.narrated_caption(None) }</div>
+                        { memoized(self.on_action.clone(), narration::view::step_buttons) }
                         { self.live_region() }
                         { memoized(ControlsProps { view: home.view.clone(), committed: home.committed, on_action: self.on_action.clone() }, view::render_controls) }
                         { self.home_timeline(home) }
@@ -90,6 +91,7 @@ impl App {
                     playing={playback.playing}
                     following={None}
                     speed={playback.speed}
+                    by_steps={Some(home.player.plays_by_steps())}
                     strip={self.timeline_ref.clone()}
                     on_action={self.on_home.clone()}
                 />

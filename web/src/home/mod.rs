@@ -5,6 +5,8 @@ mod action_tests;
 pub mod app;
 pub mod model;
 #[cfg(test)]
+mod step_tests;
+#[cfg(test)]
 mod tests;
 pub mod text;
 pub mod view;

@@ -33,8 +33,12 @@ pub enum Action {
     PreviousMark,
     /// Seek to a time.
     Seek(Micros),
-    /// Play up to the next mark.
-    PlayToMark,
+    /// Play up to the narrator's next step, and pause there.
+    Next,
+    /// Return to the narrator's previous step.
+    Back,
+    /// Play step by step, at the pace of a reader.
+    Autoplay,
     /// Turn lecture mode on or off.
     Lecture(bool),
     /// Turn the page into the projector of a class.
@@ -49,7 +53,7 @@ pub enum Action {
     ToggleDemoClient,
     /// Inject a fault into a teaching cluster.
     LiveFault(super::faults::Fault),
-    /// Set the speed.
+    /// Play continuously at this speed.
     Speed(Speed),
     /// Zoom or pan the timeline or the lanes.
     Zoom(zoom::ZoomAction),

@@ -23,6 +23,7 @@ use super::selection::Selection;
 use crate::inspector;
 use crate::inspector::model::{Insight, WrittenEntries};
 use crate::live::model::gaps::Gaps;
+use crate::narration::steps::StepCache;
 use crate::scene::motion::{Loss, Micros};
 use crate::shared::Shared;
 use crate::traces::restatement::restate;
@@ -31,7 +32,8 @@ use crate::traces::restatement::restate;
 pub struct Cursor {
     pub(crate) timeline: Timeline,
     written_entries: WrittenEntries,
-    narrator: Narrator,
+    pub(crate) narrator: Narrator,
+    pub(crate) steps: StepCache,
     gaps: Gaps,
     /// The descriptions of some marks, by their position in the run.
     mark_words: Vec<(u64, String)>,
@@ -147,6 +149,7 @@ impl Default for Cursor {
             timeline: Timeline::compressed(),
             written_entries: WrittenEntries::default(),
             narrator: Narrator::default(),
+            steps: StepCache::default(),
             gaps: Gaps::default(),
             mark_words: Vec::new(),
             described_until: 0,

@@ -281,7 +281,6 @@ impl Player {
         self.run_mut().manual_crashes.clear();
         self.playback.speed = scenario.speed();
         self.playback.playing = false;
-        self.playback.segment_start = None;
         self.selection = None;
         self.events.filter.clear();
         self.debugger = Debugger::default();

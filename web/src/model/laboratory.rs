@@ -129,6 +129,12 @@ impl Laboratory {
         if self.player.playback.following {
             return self.follow_stream(elapsed_ms, preferences);
         }
+        if self.player.plays_by_steps() {
+            let Some(destination) = self.player.step_destination(frame_ms) else { return Vec::new() };
+            let time = self.pause_at_stage(destination.time);
+            let is_at_stage = !self.player.playback.playing;
+            return self.player.end_step_frame(if is_at_stage { CursorLocation::at(time) } else { destination });
+        }
         let time = self.player.time_after(frame_ms, false);
         let time = self.pace_by_captions(time, frame_ms);
         let time = self.pause_at_stage(time);

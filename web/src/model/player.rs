@@ -17,6 +17,7 @@ use crate::compare::model::{Comparisons, Pair, Runs, Side};
 use crate::debugger::model::{Debugger, StepAccess};
 use crate::event_list::model::EventsPanel;
 use crate::menu::model::MenuPage;
+use crate::narration::steps::Mode;
 use crate::notice;
 use crate::rules::model::SearchAction;
 use crate::scene::motion::Micros;
@@ -129,22 +130,25 @@ impl Player {
             return effects;
         }
         match action {
+            Action::TogglePlay if self.playback.playing => self.playback.playing = false,
             Action::TogglePlay => {
-                self.playback.playing = !self.playback.playing;
+                self.resume_playback();
                 // The notice of an edit would hide the captions of what the edit causes.
-                if self.playback.playing {
-                    self.notice.take_if(|notice| notice.offers_undo);
-                }
-                self.playback.segment_start = None;
+                self.notice.take_if(|notice| notice.offers_undo);
             }
             Action::StepForward => return self.step_forward(),
             Action::StepBack => self.step_back(),
             Action::NextMark => return self.jump_to_next_mark(),
             Action::PreviousMark => return self.jump_to_previous_mark(),
             Action::Seek(time) => return self.seek(time),
-            Action::PlayToMark => return self.play_to_mark(),
+            Action::Next => return self.go_next(),
+            Action::Back => return self.go_back(),
+            Action::Autoplay => self.set_step_mode(Mode::Autoplay),
             Action::ToEnd => self.seek_to_end(),
-            Action::Speed(speed) => self.playback.speed = speed,
+            Action::Speed(speed) => {
+                self.playback.speed = speed;
+                self.playback.mode = Mode::Continuous;
+            }
             Action::Zoom(action) => self.on_zoom(action),
             Action::Select(selection) => self.select(selection),
             Action::Menu(page) => self.open_menu_page(page),
@@ -253,7 +257,6 @@ impl Player {
     /// Pauses, and drops the records that [`Self::resume`] can compute again.
     pub(super) fn suspend(&mut self) {
         self.playback.playing = false;
-        self.playback.segment_start = None;
         self.notice = None;
         self.events.list = None;
         for side in Side::BOTH {

@@ -1,11 +1,10 @@
 //! Shows the narrator's caption and its list of episodes, and acts on their links.
 //!
-//! The cursor feeds the narrator, which chooses the words (`presentation::narration`). This module asks it again
+//! The cursor feeds the narrator, which chooses the words (`captions`). This module asks it again
 //! whenever the view changes, and paces what screen readers hear.
 
 use quorumscope_core::types::{NodeId, Time};
 use quorumscope_figure::glossary;
-use quorumscope_figure::narration::conditions;
 use quorumscope_view::captions::{Caption, Episode, RuleLink, Topic};
 use quorumscope_view::step::find;
 
@@ -51,10 +50,11 @@ pub struct Narration {
     pub episodes: Shared<Vec<Episode>>,
     /// The number of `episodes` that have begun at the cursor.
     pub begun_count: usize,
-    /// The cursor's `view_version` and time, and the held subject, that the other fields describe.
+    /// The cursor's `view_version` and time, the held subject and the kind of playback that the other fields describe.
     view_version: u64,
     time: Micros,
     held_subject: Option<HeldSubject>,
+    by_steps: bool,
 }
 
 impl Player {
@@ -78,7 +78,16 @@ impl Player {
         if self.playback.following {
             self.playback.speed = self.run().scenario.speed();
         }
-        self.playback.playing = true;
+        self.resume_playback();
+        // A lead would make the viewer wait for the sentence before the episode.
+        if self.plays_by_steps() {
+            self.seek_within_known(Micros::from(at) - Micros(1.0));
+            return match self.next_step() {
+                Some(step) if step.time > Micros::from(at) => self.end_step_frame(step),
+                // A fault often shares its instant with the step at which the picture rested.
+                Some(_) | None => self.seek(Micros::from(at)),
+            };
+        }
         self.seek(Micros::from(at) - self.linger())
     }
 
@@ -103,20 +112,28 @@ impl Player {
     /// Updates the caption and the episodes if the cursor has moved, and then the text for screen readers.
     pub(crate) fn update_narration(&mut self, held_subject: Option<HeldSubject>) {
         let linger = self.linger();
+        let by_steps = self.plays_by_steps();
         let run = self.runs.inspected_mut();
         let now = run.cursor.time;
-        let has_changed =
-            run.narration.view_version != run.cursor.view_version || run.narration.held_subject != held_subject;
+        let has_changed = run.narration.view_version != run.cursor.view_version
+            || run.narration.held_subject != held_subject
+            || run.narration.by_steps != by_steps;
         // An idle cluster has no records, but its latest episode still grows old.
         if has_changed || (now - run.narration.time).abs() > linger {
             let read_until = to_record_time((now - linger * READING_TIME_IN_LINGERS).max(Micros::ZERO));
-            let conditions = run.scenario.parsed().map(conditions).unwrap_or_default();
-            let held_caption = match held_subject {
+            let conditions = run.conditions();
+            let mut caption = match held_subject {
                 Some(HeldSubject::Outage(node)) => Caption::for_outage(&run.cursor.view, node),
                 Some(HeldSubject::Compaction) => run.cursor.compaction_caption(conditions),
                 None => None,
             };
-            let caption = held_caption.unwrap_or_else(|| run.cursor.caption(read_until, conditions));
+            if caption.is_none() && by_steps {
+                // The steps of an election during an outage would pass too fast to be read.
+                let is_skipping = held_subject.is_some() && run.cursor.view.violations.is_empty();
+                let shown = Some((*run.narration.caption).clone());
+                caption = if is_skipping { shown } else { run.cursor.step_caption(conditions) };
+            }
+            let caption = caption.unwrap_or_else(|| run.cursor.caption(read_until, conditions));
             let episodes = run.cursor.episodes(MAX_EPISODES, conditions);
             let position = run.cursor.position_in_run();
 
@@ -124,7 +141,11 @@ impl Player {
             narration.view_version = run.cursor.view_version;
             narration.time = now;
             narration.held_subject = held_subject;
+            narration.by_steps = by_steps;
             narration.begun_count = episodes.partition_point(|episode| episode.position < position);
+            if !caption.says_the_same_as(&narration.caption) {
+                self.playback.reading.begin(&caption);
+            }
             if caption != *narration.caption {
                 narration.caption = Shared::new(caption);
             }

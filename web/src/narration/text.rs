@@ -2,6 +2,10 @@
 
 /// Accessible name of the strip of phases.
 pub const PHASES: &str = "Phases";
+/// Button that returns to the previous step.
+pub const BACK: &str = "Back";
+/// Button that plays up to the next step.
+pub const NEXT: &str = "Next";
 /// The link from a caption to the debugger.
 pub const SHOW_RULE: &str = "Show the rule";
 /// The heading of the list of episodes.

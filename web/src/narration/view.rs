@@ -47,6 +47,16 @@ pub fn caption(CaptionProps { caption, suggestion, has_glossary, on_action }: &C
     }
 }
 
+/// Renders the buttons that go to the previous and the next step.
+pub fn step_buttons(on_action: &Callback<Action>) -> Html {
+    html! {
+        <div class="step-buttons">
+            <button data-testid="back" onclick={click_handler(on_action, Action::Back)}>{ text::BACK }</button>
+            <button data-testid="next" onclick={click_handler(on_action, Action::Next)}>{ text::NEXT }</button>
+        </div>
+    }
+}
+
 /// Renders the link to the rule of `caption`, if it has one.
 pub fn rule_button(caption: &Caption, on_action: &Callback<Action>) -> Html {
     let Some(link) = caption.rule else { return Html::default() };

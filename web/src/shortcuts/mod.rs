@@ -92,8 +92,9 @@ fn resolve_common(name: &str, value: &str, model: &Model) -> Option<Command> {
         return rejection_reason(model).map(|text| Command::Dispatch(notice_action(text)));
     }
     let action = match name {
-        "lead-on" => Action::PlayToMark,
-        "lead-back" | "previous-mark" => Action::PreviousMark,
+        "lead-on" => Action::Next,
+        "lead-back" => Action::Back,
+        "previous-mark" => Action::PreviousMark,
         "blank" => Action::Blank(true),
         "lecture" => Action::Lecture(!model.preferences.lecture),
         "inspector" => toggle_sheet(Sheet::Inspector, model),
@@ -110,7 +111,8 @@ fn resolve_common(name: &str, value: &str, model: &Model) -> Option<Command> {
         "end" => Action::ToEnd,
         "faster" => Action::Speed(model.player().playback.speed.faster()),
         "slower" => Action::Speed(model.player().playback.speed.slower()),
-        "speed" => Action::Speed(Speed::nth(value.parse().ok()?)?),
+        // The menu lists autoplay after the speeds.
+        "speed" => Speed::nth(value.parse().ok()?).map_or(Action::Autoplay, Action::Speed),
         "escape" => escape_action(model),
         "rules" => return Some(Command::OpenRules),
         "help" => return Some(Command::ShowLegend),

@@ -1,8 +1,8 @@
 //! Playback and cursor movement.
 //!
-//! Frames move the cursor during playback; steps and jumps move it manually. Playback fast-forwards through periods
-//! without listed events and slows down before the next one. If records are missing, the player requests them and
-//! remembers the cursor's destination until they arrive.
+//! Frames move the cursor during playback; steps and jumps move it manually. Continuous playback fast-forwards through
+//! periods without listed events and slows down before the next one. `narration::steps` has the other modes. If records
+//! are missing, the player requests them and remembers the cursor's destination until they arrive.
 
 use quorumscope_core::types::TimeDelta;
 
@@ -10,6 +10,7 @@ use crate::model::cursor::CursorLocation;
 use crate::model::selection::Views;
 use crate::model::speed::Speed;
 use crate::model::{Effect, Player};
+use crate::narration::steps::{Mode, Reading};
 use crate::scene::motion::Micros;
 
 /// The duration that is simulated initially, and ahead of the cursor.
@@ -20,8 +21,6 @@ pub(crate) const SETTLING_TIME: TimeDelta = TimeDelta::from_millis(1_500);
 pub(crate) const MAX_SIMULATED_SCRIPT: Micros = Micros(30_000_000.0);
 /// A run opens this long before its key moment, in milliseconds of playback at its default speed.
 pub(crate) const OPENING_LEAD_MS: f64 = 900.0;
-/// How long to play before a mark, in milliseconds of real time. An election takes about this long to watch.
-pub(crate) const MARK_LEAD_MS: f64 = 4_000.0;
 /// How much playback to request ahead of the cursor, in milliseconds of real time.
 const PREFETCH_MS: f64 = 4_000.0;
 /// The minimum lead of the simulation over the cursor, so that the end of an idle period is known in advance.
@@ -58,8 +57,9 @@ pub struct Playback {
     pub speed: Speed,
     /// Whether the cursor follows a live stream.
     pub following: bool,
-    /// The position at which a play-to-next-mark segment started.
-    pub(crate) segment_start: Option<u64>,
+    /// Whether playback waits at the narrator's steps.
+    pub mode: Mode,
+    pub(crate) reading: Reading,
     /// The name of a requested run that is not shown yet, and the time at which it will open.
     pub(crate) opening: Option<(String, Micros)>,
     /// The key moment at which the run opened. `None` if a link or an action specified the time.
@@ -76,7 +76,8 @@ impl Default for Playback {
             playing: false,
             speed: Speed::NORMAL,
             following: false,
-            segment_start: None,
+            mode: Mode::Continuous,
+            reading: Reading::default(),
             opening: None,
             key_moment: None,
             is_fast_forwarding: false,
@@ -137,10 +138,9 @@ impl Player {
         }
     }
 
-    /// Advances the cursor to `time`, and pauses at the end of a segment or of the run.
+    /// Advances the cursor to `time`, and pauses at the end of the run.
     pub(crate) fn end_frame(&mut self, time: Micros) -> Vec<Effect> {
         self.advance(self.clamp_to_pair(time));
-        self.end_segment();
         let run = self.run();
         if run.is_finished && run.cursor.time >= run.cursor.known_until {
             self.playback.playing = false;
@@ -179,12 +179,20 @@ impl Player {
         if self.views == Views::Round && !self.is_computing() { self.prefetch() } else { Vec::new() }
     }
 
+    /// Plays on at once, and past the next step.
+    pub(crate) fn resume_playback(&mut self) {
+        self.playback.playing = true;
+        self.playback.reading.skip();
+        if self.playback.mode == Mode::Manual {
+            self.playback.mode = Mode::Autoplay;
+        }
+    }
+
     /// Pauses playback, and abandons any pending seek.
     pub(crate) fn stop_playback(&mut self) {
         self.playback.playing = false;
         self.playback.following = false;
         self.playback.opening = None;
-        self.playback.segment_start = None;
         self.run_mut().seek_target = None;
     }
 
@@ -209,7 +217,6 @@ impl Player {
     /// Seeks to a time, and requests more of the run if necessary.
     pub(crate) fn seek(&mut self, time: Micros) -> Vec<Effect> {
         self.playback.following = false;
-        self.playback.segment_start = None;
         self.seek_within_known(time);
         if time <= self.run().cursor.known_until || !self.can_extend() {
             return self.prefetch();
@@ -248,37 +255,10 @@ impl Player {
         self.seek_within_known(known_until);
     }
 
-    /// Plays to the next mark and pauses, or jumps there if already doing so. Skips all but the end of a long idle
-    /// period. This is the presenter's "next" action.
-    pub(crate) fn play_to_mark(&mut self) -> Vec<Effect> {
-        if self.run().is_live() || (self.playback.playing && self.playback.segment_start.is_some()) {
-            return self.jump_to_next_mark();
-        }
-        let lead_time = self.playback.speed.span(MARK_LEAD_MS);
-        let cursor = &self.run().cursor;
-        if let Some(next_mark) = cursor.marks.marks.iter().find(|mark| mark.position > cursor.position)
-            && Micros::from(next_mark.at) - cursor.time > lead_time
-        {
-            self.seek_within_known(Micros::from(next_mark.at) - lead_time);
-        }
-        self.playback.segment_start = Some(self.run().cursor.position);
-        self.playback.playing = true;
-        self.prefetch()
-    }
-
-    /// Pauses if play-to-next-mark has reached its mark.
-    fn end_segment(&mut self) {
-        if let Some(start) = self.playback.segment_start
-            && let Some(target) = self.next_mark_position(start)
-            && self.run().cursor.position >= target
-        {
-            self.stop_playback();
-            self.seek_position(target);
-        }
-    }
-
+    /// Moves one event forward. The caption then follows each event, so playback by steps ends.
     pub(crate) fn step_forward(&mut self) -> Vec<Effect> {
         self.stop_playback();
+        self.playback.mode = Mode::Continuous;
         let mut effects = self.prefetch();
         let linger = self.linger();
         let has_moved = self.run_mut().cursor.step_forward(linger);
@@ -290,6 +270,7 @@ impl Player {
 
     pub(crate) fn step_back(&mut self) {
         self.stop_playback();
+        self.playback.mode = Mode::Continuous;
         let linger = self.linger();
         self.run_mut().cursor.step_back(linger);
     }

@@ -8,6 +8,8 @@ use quorumscope_view::view_model;
 
 /// Label of the fastest playback speed.
 pub const FASTEST: &str = "max";
+/// Label of playback that waits at each step until its sentence can have been read.
+pub const BY_STEPS: &str = "steps";
 /// Accessible name of the timeline slider.
 pub const CURSOR: &str = "Time";
 /// Button that zooms out.

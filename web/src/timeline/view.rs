@@ -58,6 +58,8 @@ pub struct Props {
     pub following: Option<bool>,
     /// The playback speed.
     pub speed: Speed,
+    /// Whether playback goes step by step; `None` if the screen does not offer that.
+    pub by_steps: Option<bool>,
     /// A reference to the strip element, used to measure its width.
     pub strip: NodeRef,
     /// Callback that dispatches actions to the model.
@@ -162,7 +164,7 @@ pub fn TimelineBar(props: &Props) -> Html {
     let difference = props.second_run.as_ref().and_then(|second| second.difference).filter(|at| ruler.contains(*at));
     html! {
         <>
-            { memoized(ControlsProps { playing: props.playing, speed: props.speed, following: props.following, on_action: props.on_action.clone() }, playback_controls) }
+            { memoized(ControlsProps { playing: props.playing, speed: props.speed, by_steps: props.by_steps, following: props.following, on_action: props.on_action.clone() }, playback_controls) }
             <div class="strip" ref={props.strip.clone()} role="slider" tabindex="0" aria-label={text::CURSOR} data-testid="timeline" data-gesture={props.zoomable.then_some("timeline-gesture")}
                 aria-valuemin={format_seconds(from)} aria-valuemax={format_seconds(to)} aria-valuenow={format_seconds(props.time)}
                 aria-valuetext={format_micros(props.time.0)}
@@ -227,15 +229,21 @@ pub(crate) fn gesture_axis(left: f64, right: f64) -> Html {
 struct ControlsProps {
     playing: bool,
     speed: Speed,
+    by_steps: Option<bool>,
     following: Option<bool>,
     on_action: Callback<Action>,
 }
 
 fn playback_controls(props: &ControlsProps) -> Html {
-    let speeds: Vec<_> = Speed::all().map(|speed| text::speed_label(speed.name(), speed.factor().is_none())).collect();
+    let mut speeds: Vec<_> =
+        Speed::all().map(|speed| text::speed_label(speed.name(), speed.factor().is_none())).collect();
+    let selected = if props.by_steps == Some(true) { speeds.len() } else { props.speed.index() };
+    if props.by_steps.is_some() {
+        speeds.push(text::BY_STEPS.into());
+    }
     html! {
         <div class="controls">
-            <shell-transport slim="" playing={props.playing.to_string()} speeds={speeds.join("|")} speed={props.speed.index().to_string()} />
+            <shell-transport slim="" playing={props.playing.to_string()} speeds={speeds.join("|")} speed={selected.to_string()} />
             if props.following == Some(false) {
                 { follow_button(&props.on_action) }
             }

@@ -18,10 +18,14 @@ const EVERYWHERE = ["home", "learn", "challenge", ...PLAYERS, "docs", "other"];
 // biome-ignore format: one row per line, which a test in web/src/shortcuts reads
 export const KEYS = [
   [{ Space: "play" }, ["learn", ...TIMELINES], "play, pause"],
-  [{ "←": "step-back", "→": "step-forward" }, TIMELINES, "previous or next event"],
+  [{ "→": "lead-on", PageDown: "lead-on" }, ["home"], "next step; press again to skip its animation"],
+  [{ "←": "lead-back", PageUp: "lead-back" }, ["home"], "previous step"],
+  [{ "←": "step-back", "→": "step-forward" }, PLAYERS, "previous or next event"],
   [{ "Shift ←": "previous-mark", "Shift →": "next-mark" }, PLAYERS, "previous or next mark"],
-  [{ PageDown: "lead-on" }, PLAYERS, "play to the next mark; press again to jump to it"],
-  [{ PageUp: "lead-back" }, PLAYERS, "previous mark"],
+  [{ PageDown: "lead-on" }, ["laboratory"], "next step; press again to skip its animation"],
+  [{ PageUp: "lead-back" }, ["laboratory"], "previous step"],
+  [{ PageDown: "lead-on" }, ["live", "analysis", "map"], "go on to the next mark"],
+  [{ PageUp: "lead-back" }, ["live", "analysis", "map"], "previous mark"],
   [{ Home: "start", End: "end" }, PLAYERS, "jump to the start or the end"],
   [{ "−": "slower", "+": "faster" }, TIMELINES, "slower, faster"],
   [{ "[": "more-time", "]": "less-time" }, [...LABORATORY, "analysis"], "zoom the lanes out or in"],

@@ -78,7 +78,7 @@ class Header extends HTMLElement {
 }
 
 class Transport extends HTMLElement {
-  static observedAttributes = ["playing", "speed"];
+  static observedAttributes = ["playing", "speed", "speeds"];
 
   connectedCallback() {
     /** @param {[string, string]} entry */
@@ -90,11 +90,6 @@ class Transport extends HTMLElement {
     this.innerHTML = `${commands.map(button).join("")}
       <label class="speed"><span>${STRINGS.speed}</span><select data-testid="speed" aria-label="${STRINGS.speed}"></select></label>`;
     const list = /** @type {HTMLSelectElement} */ (this.querySelector("select"));
-    list.append(
-      .../** @type {string} */ (this.getAttribute("speeds"))
-        .split("|")
-        .map((label, index) => new Option(label, String(index))),
-    );
     // Blur after a pointer selection, so that shortcuts work again.
     let byPointer = false;
     list.addEventListener("pointerdown", () => (byPointer = true));
@@ -115,9 +110,14 @@ class Transport extends HTMLElement {
     play.setAttribute("aria-label", playing ? STRINGS.pause : TRANSPORT.play);
     play.innerHTML = icon(playing ? "pause" : "play");
     setTooltip(play);
-    /** @type {HTMLSelectElement} */ (this.querySelector("select")).value = /** @type {string} */ (
-      this.getAttribute("speed")
-    );
+
+    const list = /** @type {HTMLSelectElement} */ (this.querySelector("select"));
+    const labels = /** @type {string} */ (this.getAttribute("speeds")).split("|");
+    // Replacing the options would close an open list.
+    if (list.length !== labels.length) {
+      list.replaceChildren(...labels.map((label, index) => new Option(label, String(index))));
+    }
+    list.value = /** @type {string} */ (this.getAttribute("speed"));
   }
 }
 

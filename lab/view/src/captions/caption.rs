@@ -30,7 +30,7 @@ pub struct Conditions {
 pub struct Caption {
     /// The subject of the main event. `None` for a lasting state.
     pub topic: Option<Topic>,
-    /// The names of the phases of the main event, or else of the current write. Empty if there is neither.
+    /// The names of the phases of the main event. Empty if it has none.
     pub phases: &'static [&'static str],
     /// The index of the current phase.
     pub phase: usize,
@@ -47,6 +47,12 @@ pub struct Caption {
 }
 
 impl Caption {
+    /// Whether both captions state the same facts.
+    #[must_use]
+    pub fn says_the_same_as(&self, other: &Self) -> bool {
+        self.headline == other.headline && self.detail == other.detail
+    }
+
     /// Describes the outage of `node` while the writes that it misses pass too fast to be read. Returns `None` if the
     /// node is up, if the others cannot write, or if a violation is more important.
     #[must_use]
@@ -76,26 +82,18 @@ impl Narrator {
     /// main event, because the viewer has not had the time to read it.
     #[must_use]
     pub fn caption(&self, position: u64, view: &View, read_until: Time, conditions: Conditions) -> Caption {
-        let moment = Moment {
-            episodes: before(&self.episodes, position),
-            writes: before(&self.writes, position),
-            view,
-            read_until,
-            conditions,
-        };
-        let write = moment.current_write();
-        let mut caption = moment.main_caption(write);
+        self.moment(position, view, read_until, conditions).caption()
+    }
 
-        // The phases of the write go on while the caption is about a fault or a partition.
-        if caption.phases.is_empty()
-            && caption.topic != Some(Topic::Violation)
-            && let Some(write) = write
-        {
-            let phrase = wording::phrase(write);
-            caption.phases = phrase.phases;
-            caption.phase = phrase.phase;
-        }
-        caption
+    pub(super) fn moment<'a>(
+        &'a self,
+        position: u64,
+        view: &'a View,
+        read_until: Time,
+        conditions: Conditions,
+    ) -> Moment<'a> {
+        let episodes = before(&self.episodes, position);
+        Moment { episodes, writes: before(&self.writes, position), view, read_until, conditions, is_step: false }
     }
 
     /// The headline and the detail of the episode's step at `position`, without a full stop. `view` is the state at the
@@ -109,7 +107,7 @@ impl Narrator {
             view_model::first_conflict(view)?;
             violation_caption(view)?
         } else {
-            Moment { episodes, writes: &[], view, read_until: view.at, conditions }.describe(step)
+            self.moment(position + 1, view, view.at, conditions).describe(step)
         };
         let mut text = if detail.is_empty() { headline } else { headline + " " + &detail };
         text.pop();
@@ -125,21 +123,23 @@ impl Narrator {
         }
         let episodes = before(&self.episodes, position);
         let compaction = newest_first(episodes).find(|step| step.kind == Kind::Compacted)?;
-        Some(Moment { episodes, writes: &[], view, read_until: view.at, conditions }.describe(compaction))
+        Some(self.moment(position, view, view.at, conditions).describe(compaction))
     }
 }
 
 /// The observations and the view at one position.
-struct Moment<'a> {
+pub(super) struct Moment<'a> {
     episodes: &'a [Observation],
     writes: &'a [Observation],
     view: &'a View,
     read_until: Time,
     conditions: Conditions,
+    /// Whether the viewer has time for every sentence. A lasting state is then only recalled between two writes.
+    pub(super) is_step: bool,
 }
 
 impl<'a> Moment<'a> {
-    fn main_caption(&self, write: Option<&Observation>) -> Caption {
+    pub(super) fn caption(&self) -> Caption {
         let view = self.view;
         if view.nodes.is_empty() {
             return state_caption(wording::WAITING.into(), String::new());
@@ -149,18 +149,19 @@ impl<'a> Moment<'a> {
         }
 
         let episode = self.main_episode();
+        let write =
+            self.current_write().filter(|write| episode.is_none_or(|episode| episode.position < write.position));
         if let Some(episode) = episode
             && (self.is_recent(episode) || self.is_in_progress(episode))
         {
             return self.describe(episode);
         }
-        if let Some(caption) = self.lasting_state_caption() {
+        let is_within_write = self.is_step && write.is_some_and(|write| write.kind >= Kind::Proposed);
+        if !is_within_write && let Some(caption) = self.lasting_state_caption() {
             return caption;
         }
 
-        if let Some(write) = write
-            && episode.is_none_or(|episode| episode.position < write.position)
-        {
+        if let Some(write) = write {
             return Caption { is_idle: write.kind >= Kind::Answered, ..self.describe(write) };
         }
         match episode {

@@ -8,11 +8,13 @@
 //! formatted only on request, from a bounded number of observations. The caller bounds the memory with
 //! [`Narrator::forget_before`].
 //!
-//! `records` makes the observations, `caption` chooses the main event, and `wording` has the sentences.
+//! `records` makes the observations, `caption` chooses the main event, and `wording` has the sentences. `steps` finds
+//! the moments at which playback waits for a reader.
 
 mod caption;
 mod observation;
 mod records;
+mod steps;
 #[cfg(test)]
 pub(super) mod tests;
 mod values;

@@ -272,6 +272,11 @@ impl Observation {
         self.kind == other.kind && self.slot == other.slot && self.peer == other.peer && self.protocol == other.protocol
     }
 
+    /// Whether this observation does not continue an earlier one.
+    pub(super) fn begins_step(&self) -> bool {
+        self.first_position == self.position
+    }
+
     /// Whether this step has given the cluster a leader that stays. If leaders rotate, each lasts only one view.
     pub(super) fn elects_lasting_leader(&self) -> bool {
         self.kind == Kind::Elected && !self.protocol.presentation().rotates_leaders

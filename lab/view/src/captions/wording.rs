@@ -254,7 +254,9 @@ fn pbft(kind: Kind, number: u64) -> Option<Phrase> {
             .in_phase(PBFT_VIEW_CHANGE, 0)
             .by_rule("timeout.expired"),
         Kind::LeftView => Phrase::new("{nodes} asked for view {term}")
-            .because("Each reports what it has [[prepared]]. The next primary needs {quorum} reports.")
+            .because(
+                "Each reports what it has [[prepared]], which may be committed elsewhere. It takes {quorum} reports.",
+            )
             .in_phase(PBFT_VIEW_CHANGE, 1)
             .by_rule("leave.prepared"),
         Kind::Elected => Phrase::new("{peer} became primary of view {term}, from the reports of {others}")

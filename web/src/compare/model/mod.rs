@@ -280,7 +280,6 @@ impl Player {
         pair.inspected = side;
         pair.synced_to = Some((run.cursor.time, run.cursor.view_version));
         self.selection = None;
-        self.playback.segment_start = None;
         if let Tool::Partition(chosen) = &mut self.tool {
             chosen.retain(|node| run.cursor.view.nodes.contains_key(node));
         }

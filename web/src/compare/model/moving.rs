@@ -9,7 +9,9 @@ use super::{Pair, Runs, Side};
 use crate::model::cursor::{Cursor, CursorLocation, to_record_time};
 use crate::model::{Action, Effect, Player};
 use crate::scene::motion::Micros;
-use crate::timeline::playback::MARK_LEAD_MS;
+
+/// How long to play before a mark, in milliseconds of real time. An election takes about this long to watch.
+const MARK_LEAD_MS: f64 = 4_000.0;
 
 /// A moment in both runs. Moments are ordered by time, and then by the number of events.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -134,11 +136,11 @@ impl Player {
                 let previous = moments.into_iter().max()?;
                 if previous == Moment::default() { current } else { previous }
             }
-            Action::NextMark | Action::PlayToMark => {
+            Action::NextMark | Action::Next => {
                 let divergence = pair.divergence(&run.cursor).filter(|moment| *moment > current);
                 cursors.into_iter().filter_map(next_mark).chain(divergence).min()?
             }
-            Action::PreviousMark => {
+            Action::PreviousMark | Action::Back => {
                 let divergence = pair.divergence(&run.cursor).filter(|moment| *moment < current);
                 cursors.into_iter().filter_map(|cursor| previous_mark(cursor, current)).chain(divergence).max()?
             }
@@ -149,14 +151,13 @@ impl Player {
         }
 
         let is_playing_to_mark = self.playback.playing && pair.segment_end.is_some();
-        if matches!(action, Action::PlayToMark) && !is_playing_to_mark {
+        if matches!(action, Action::Next) && !is_playing_to_mark {
             pair.segment_end = Some(target);
             let play_from = target.time() - self.playback.speed.span(MARK_LEAD_MS);
             if play_from > run.cursor.time {
                 self.seek_within_known(play_from);
             }
             self.playback.playing = true;
-            self.playback.segment_start = None;
         } else {
             self.pause_at(target);
         }

@@ -1,17 +1,15 @@
 //! The first screen.
 //!
 //! The run is an ordinary scenario, and the visitor's faults are its steps, so links, undo and the Laboratory need
-//! nothing special. The first screen adds its own pacing. It replaces the run at [`MAX_AGE`], so that
+//! nothing special. The first screen plays it step by step. It replaces the run at [`MAX_AGE`], so that
 //! an unattended page needs bounded memory.
 
 mod leave_behind;
 
-use quorumscope_core::record::{Command, Endpoint};
-use quorumscope_core::types::NodeId;
+use quorumscope_core::record::Command;
 use quorumscope_figure::first_screen;
 use quorumscope_lab::protocols::ProtocolName;
 use quorumscope_lab::scenario::{Scenario, Step, StepCommand};
-use quorumscope_lab::state::{Liveness, MessageView};
 use quorumscope_view::{View, view_model};
 
 use super::text;
@@ -19,9 +17,9 @@ use crate::debugger::model::StepAccess;
 use crate::document::Document;
 use crate::model::cursor::{CursorLocation, Recent};
 use crate::model::faults::{self, Fault, Outage};
-use crate::model::speed::Speed;
 use crate::model::{Action, Effect, Notice, Player, Run};
 use crate::narration::model::HeldSubject;
+use crate::narration::steps::Mode;
 use crate::scene::motion::{Micros, Pace};
 use crate::shared::Shared;
 use crate::timeline::playback::SeekTarget;
@@ -35,14 +33,11 @@ pub const PROTOCOLS: [(ProtocolName, &str); 4] = [
     (ProtocolName::HotStuff, first_screen::scenario(ProtocolName::HotStuff)),
 ];
 
-/// The age at which the run is replaced. A healthy cluster takes about half an hour on screen to reach it.
+/// The age at which the run is replaced. A healthy cluster takes about an hour on screen to reach it.
 pub const MAX_AGE: Micros = Micros(20_000_000.0);
 
 /// The run opens with this write, so that the logs already hold one of each client.
 const OPENING_WRITE: usize = 3;
-
-/// Playback is this much faster while no message is worth following, up to real time.
-const IDLE_SPEEDUP: f64 = 10.0;
 
 /// The timeline grows in steps of this duration, so that it is not redrawn on each frame.
 const TIMELINE_STEP: Micros = Micros(250_000.0);
@@ -72,11 +67,9 @@ pub struct Home {
     pub committed: u64,
     /// The latest time that the visitor has seen. The source computes further ahead.
     furthest_time: Micros,
-    /// Whether a message that is worth following is in flight or waits for a disk.
-    is_busy: bool,
     /// The faults of the replaced run, until the new one has opened.
     inherited_faults: Vec<Command>,
-    /// The progress of *Leave a server behind*, until the server has caught up.
+    /// The progress of *Leave a server behind*, until the server restarts.
     leave_behind: Option<LeaveBehind>,
     /// Whether [`Fault::AddByzantine`] waits for the cluster to recover. A leader that is being replaced cannot lie.
     is_lie_pending: bool,
@@ -89,6 +82,7 @@ impl Home {
     /// Creates the screen without a run. It plays unless the visitor prefers reduced motion.
     pub(crate) fn new(mut player: Player, template: Option<Document>, pace: Pace) -> Self {
         player.playback.playing = pace == Pace::Smooth;
+        player.playback.mode = Mode::Autoplay;
         player.step_access = StepAccess::None;
         Self {
             player,
@@ -98,7 +92,6 @@ impl Home {
             recent: Shared::default(),
             committed: 0,
             furthest_time: Micros::ZERO,
-            is_busy: false,
             inherited_faults: Vec::new(),
             leave_behind: None,
             is_lie_pending: false,
@@ -119,9 +112,7 @@ impl Home {
 
     /// The subject on which the caption stays while *Leave a server behind* plays.
     pub(crate) fn held_subject(&self) -> Option<HeldSubject> {
-        let leave_behind = self.leave_behind.as_ref()?;
-        let is_playing = self.player.playback.playing && !leave_behind.is_over(self.player.run().cursor.time);
-        if is_playing { leave_behind.held_subject() } else { None }
+        self.leave_behind.as_ref()?.held_subject(self.player.playback.playing)
     }
 
     /// Whether the Laboratory continues this screen's run instead of `laboratory_run`. A run that the visitor has only
@@ -155,7 +146,10 @@ impl Home {
                 Some(_) | None => location,
             };
             let effects = self.load(run.scenario.clone(), Some(location));
-            self.player.playback.speed = laboratory.playback.speed;
+            // A speed that was chosen for the run stays.
+            if laboratory.playback.speed != self.player.playback.speed {
+                self.player.reduce(Action::Speed(laboratory.playback.speed));
+            }
             return effects;
         }
         self.start(protocol.unwrap_or(Self::FIRST_PROTOCOL), Vec::new())
@@ -175,8 +169,11 @@ impl Home {
             }
             Action::Home(HomeAction::Inject(fault)) => self.inject_fault(fault),
             Action::Frame(elapsed_ms) => self.play_frame(elapsed_ms),
-            // A step would cancel the seek to the start of a new run.
-            Action::StepForward | Action::StepBack if self.player.is_computing() => Vec::new(),
+            // The outage has steps of its own.
+            Action::Next if self.leave_behind.is_some() => {
+                self.player.begin_manual_step();
+                Vec::new()
+            }
             // Without this limit, the timeline would keep growing under a pointer at its end.
             Action::Seek(time) => self.player.seek(time.min(self.furthest_time)),
             action => self.player.reduce(action),
@@ -219,7 +216,7 @@ impl Home {
             fault == Fault::AddByzantine && !self.player.is_computing() && !faults::is_settled(&self.view);
         if self.is_lie_pending {
             self.player.notice = Some(Notice { text: text::LIE_PENDING.into(), is_error: false, offers_undo: false });
-            self.player.playback.playing = true;
+            self.play_consequences();
             return self.inject(faults::repairs(&self.view));
         }
 
@@ -227,9 +224,14 @@ impl Home {
             let cursor = &self.player.run().cursor;
             let outage = Outage::new(&cursor.view, cursor.timeline.marks());
             self.leave_behind = outage.map(|outage| LeaveBehind::new(outage, cursor.time));
-            self.player.playback.playing = true;
+            self.play_consequences();
         }
         self.inject(commands)
+    }
+
+    /// Plays on after a fault, unless the visitor goes from step to step by hand.
+    fn play_consequences(&mut self) {
+        self.player.playback.playing = self.player.playback.mode != Mode::Manual;
     }
 
     fn stop_waiting_for_lie(&mut self) {
@@ -243,7 +245,7 @@ impl Home {
             return Vec::new();
         }
         self.furthest_time = self.player.run().cursor.time;
-        self.player.playback.playing = true;
+        self.play_consequences();
         let mut effects = Vec::new();
         for command in commands {
             effects.extend(self.player.execute(command));
@@ -259,33 +261,43 @@ impl Home {
         if self.player.history.unconfirmed.is_some() || !run.has_reached_seek_target() {
             return Vec::new();
         }
-        if self.is_lie_pending && faults::is_settled(&self.view) {
+        let is_lie_due = self.is_lie_pending && faults::is_settled(&self.view);
+        let is_too_old = run.cursor.time >= MAX_AGE && self.leave_behind.is_none();
+        let had_diverged = has_diverged(&run.cursor.view);
+
+        // Only the visitor may interrupt a sentence.
+        let playback = &mut self.player.playback;
+        if (is_lie_due || is_too_old) && playback.mode == Mode::Autoplay && !playback.reading.read_for(frame_ms) {
+            return Vec::new();
+        }
+        if is_lie_due {
             self.stop_waiting_for_lie();
             return self.inject(Fault::AddByzantine.commands(&self.view).unwrap_or_default());
         }
-        if run.cursor.time >= MAX_AGE && self.leave_behind.is_none() {
-            let effects = self.start(self.protocol, faults::commands_to_reproduce(&run.cursor.view));
+        if is_too_old {
+            let effects = self.start(self.protocol, faults::commands_to_reproduce(&self.view));
             self.player.notice = Some(Notice { text: text::RUN_REPLACED.into(), is_error: false, offers_undo: false });
             return effects;
         }
 
-        let had_diverged = has_diverged(&run.cursor.view);
-        self.leave_behind.take_if(|leave_behind| leave_behind.is_over(run.cursor.time));
-        if let Some(leave_behind) = &mut self.leave_behind {
+        let effects = if let Some(leave_behind) = &mut self.leave_behind {
             if let Some(restart) = leave_behind.play_frame(&mut self.player, frame_ms) {
+                self.leave_behind = None;
                 return self.inject(vec![restart]);
             }
+            self.player.prefetch()
+        } else if self.player.plays_by_steps() {
+            let Some(destination) = self.player.step_destination(frame_ms) else { return Vec::new() };
+            self.player.end_step_frame(destination)
         } else {
-            let slow_step = self.player.playback.speed.span(frame_ms);
-            let fast_step = (slow_step * IDLE_SPEEDUP).min(Speed::REAL.span(frame_ms)).max(slow_step);
-            let step = if self.is_busy { slow_step } else { fast_step };
-            self.player.advance(self.player.run().cursor.time + step);
-        }
+            let time = self.player.time_after(frame_ms, true);
+            self.player.end_frame(time)
+        };
         // Further writes would push the different values out of the picture.
         if !had_diverged && has_diverged(&self.player.run().cursor.view) {
             self.player.playback.playing = false;
         }
-        self.player.prefetch()
+        effects
     }
 
     /// Brings the picture and the score up to date with the cursor after an action.
@@ -297,11 +309,11 @@ impl Home {
 
         let cursor = &run.cursor;
         self.furthest_time = self.furthest_time.max(cursor.time);
+        self.leave_behind.take_if(|leave_behind| leave_behind.is_abandoned(cursor.time));
 
         if self.view != cursor.view {
             let writes = cursor.committed_requests();
             self.view = cursor.view.clone();
-            self.is_busy = has_activity(&self.view);
             self.committed = writes.len() as u64;
             self.recent =
                 Shared::new(cursor.recent_events(self.player.linger(), &|index| writes.last() == Some(&index)));
@@ -343,30 +355,4 @@ fn scenario_of(protocol: ProtocolName) -> Document {
 /// Whether honest nodes have committed different values.
 fn has_diverged(view: &View) -> bool {
     !view.violations.is_empty() && view_model::first_conflict(view).is_some()
-}
-
-/// Whether the picture shows a response, or a message that is worth following.
-fn has_activity(view: &View) -> bool {
-    let has_leader = view.leader().is_some();
-    let is_worth_following = |message: &MessageView| {
-        let MessageView { from, to, content, .. } = message;
-        let is_up = |node: &NodeId| view.nodes.get(node).is_some_and(|node| node.liveness == Liveness::Up);
-        // Without a leader, a client's retries lead nowhere and must not delay the election.
-        let has_effect = match (from, to) {
-            (Endpoint::Node(_), Endpoint::Node(to)) => is_up(to),
-            (Endpoint::Client(_), _) | (_, Endpoint::Client(_)) => has_leader,
-        };
-        has_effect
-            && !view_model::message_label(view, message, &view_model::message_display(content, &view.names))
-                .name
-                .is_empty()
-    };
-
-    // Only one write is outstanding at a time.
-    let latest_write =
-        view.clients.values().filter_map(|client| client.operations.last()).max_by_key(|write| write.invoked_at);
-    let shows_response = latest_write.is_some_and(|write| write.completion.is_some());
-    shows_response
-        || view.messages.values().any(is_worth_following)
-        || view.nodes.values().any(|node| !node.waiting.is_empty())
 }
