@@ -15,6 +15,7 @@ use crate::model::cursor::{Cursor, CursorLocation, Marks};
 use crate::model::{Effect, Player, Run};
 use crate::scene::motion::Micros;
 use crate::shared::Shared;
+use crate::timeline::playback::LONGEST_FRAME_MS;
 
 /// The time that a reader needs for one word, in milliseconds. That is 240 words a minute.
 const MS_PER_WORD: f64 = 250.0;
@@ -67,6 +68,10 @@ impl Reading {
         let texts = [headline, detail, &self.new_reason];
         let word_count: usize = texts.iter().map(|text| text.split_whitespace().count()).sum();
         self.unread_ms = word_count as f64 * MS_PER_WORD;
+        // A button acts between two frames, so the next one also counts time from before the sentence appeared.
+        if *topic == Some(Topic::Fault) {
+            self.unread_ms += LONGEST_FRAME_MS;
+        }
         self.travelled_ms = 0.0;
         self.is_write = *topic == Some(Topic::Write);
     }
