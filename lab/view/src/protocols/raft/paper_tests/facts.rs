@@ -6,7 +6,7 @@ use quorumscope_core::event::Event as AnyEvent;
 use quorumscope_core::membership::Membership;
 use quorumscope_core::protocols::raft::{AppendEntries, Event, InstallOutcome, Message};
 use quorumscope_core::record::{AnyMessage, Progress};
-use quorumscope_core::types::{LogIndex, NodeId, RecordId, Term};
+use quorumscope_core::types::{Digest, LogIndex, NodeId, RecordId, Term};
 use quorumscope_lab::state::{Liveness, NodeView};
 
 use crate::View;
@@ -46,8 +46,8 @@ impl SentMessage<'_> {
 /// The incomplete snapshot that each node is receiving, which no view shows.
 #[derive(Default)]
 pub(super) struct SnapshotTransfers {
-    /// The leader's term and the snapshot's index, by receiver.
-    open: BTreeMap<NodeId, (Term, LogIndex)>,
+    /// The leader's term, and the snapshot's index and checksum, by receiver.
+    open: BTreeMap<NodeId, (Term, LogIndex, Option<Digest>)>,
     /// The latest step, which the harness may judge again.
     latest_step: RecordId,
     latest_step_continues: bool,
@@ -60,10 +60,15 @@ impl SnapshotTransfers {
         if self.latest_step == step.first.id {
             return self.latest_step_continues;
         }
-        let chunk =
-            find_match!(raft_step.message, Message::InstallSnapshot(install) => (install.term, install.meta.index));
+        let chunk = find_match!(raft_step.message, Message::InstallSnapshot(install) => (install.term, install.meta.index, install.checksum));
         self.latest_step = step.first.id;
-        self.latest_step_continues = chunk.is_some() && self.open.get(&step.node) == chunk.as_ref();
+        self.latest_step_continues = match (chunk, self.open.get(&step.node)) {
+            // Another leader continues a transfer of the same bytes.
+            (Some((term, index, checksum)), Some((open_term, open_index, open_checksum))) => {
+                index == *open_index && (term == *open_term || (checksum.is_some() && checksum == *open_checksum))
+            }
+            (None, _) | (_, None) => false,
+        };
 
         let has_ended =
             any_matches!(raft_step.events, Event::SnapshotAccepted { .. } | Event::SnapshotPartsDropped { .. });
