@@ -388,8 +388,20 @@ export class Laboratory {
 
   /** Steps forward by one event from the state `from`, and returns the new state. */
   async step(from) {
-    await this.page.keyboard.press("ArrowRight");
+    await this.#send("step-forward");
     return this.until(({ position }) => position !== from.position);
+  }
+
+  /** Steps back by one event. */
+  stepBack() {
+    return this.#send("step-back");
+  }
+
+  /** Sends the command of a transport button, which a small window may hide. */
+  #send(name) {
+    const dispatch = (name) =>
+      document.dispatchEvent(new CustomEvent("shell-command", { detail: { name, value: "" } }));
+    return this.page.evaluate(dispatch, name);
   }
 
   /** Steps forward until `locator` matches an element. */

@@ -81,14 +81,16 @@ const CLUSTER = ".node .body, .node .disk, .node .name, .node .role, .client";
 
 /** The whole cluster is visible, and large enough to use. */
 export async function expectClusterVisible(page, message) {
-  const MIN_DIAMETER_PX = 43.5;
-  const covers = ".legend li, .tools button, .side-panel, .hint, .notice, .from-link, .top, .time, .log, .board";
+  // Beside the table, the nodes shrink before the picture scrolls. WCAG 2.5.8 requires targets of 24 px.
+  const minDiameterPx = (await page.locator(".log.placed").count()) > 0 ? 23.5 : 43.5;
+  const covers =
+    ".legend li, .tools button, .faults button, .step-buttons button, .side-panel, .hint, .notice, .from-link, .top, .time, .log, .board";
   await untilStill(page);
   await expect
     .poll(() => page.evaluate(findHidden, { parts: CLUSTER, covers, frame: ".picture" }), message)
     .toEqual([]);
   const diameter = () => page.evaluate(() => document.querySelector(".node .body").getBoundingClientRect().width);
-  await expect.poll(diameter, message).toBeGreaterThan(MIN_DIAMETER_PX);
+  await expect.poll(diameter, message).toBeGreaterThan(minDiameterPx);
   await expectFits(page);
 }
 

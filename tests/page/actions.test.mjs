@@ -69,8 +69,8 @@ onScreens([reducedMotion(DESKTOP), reducedMotion(SMALL_PHONE)], () => {
     await lab.edit(() => lab.click(page.getByTestId("menu-cut").first()));
     await expect(page.locator(".lane.cut")).toHaveCount(1);
     await lab.checkScreen("cut");
-    await lab.click("heal");
-    await expect(page.locator(".lane.cut, [data-testid=heal]")).toHaveCount(0);
+    await lab.click(page.getByRole("button", { name: "Heal the network" }));
+    await expect(page.locator(".lane.cut")).toHaveCount(0);
   });
 
   test("each page of a node's menu fits the picture", async ({ lab, page }) => {

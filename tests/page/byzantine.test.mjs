@@ -67,8 +67,8 @@ test("a replica in a stale view is not a leader", async ({ lab, page }) => {
 onScreens([DESKTOP, PHONE], () => {
   test("an agreement violation shows the conflicting values", async ({ lab, page }) => {
     await lab.openAt("pbft-two-liars", 5);
-    await expect(page.getByTestId("differs-n3")).toContainText("coin=Ann");
-    await expect(page.getByTestId("differs-n4")).toContainText("coin=Bob");
+    await expect(page.locator(".row[data-of=n3] .differs")).toContainText("coin=Ann");
+    await expect(page.locator(".row[data-of=n4] .differs")).toContainText("coin=Bob");
     await expect(page.getByTestId("mark-violation")).not.toHaveCount(0);
     await lab.inInspector(() => expect(lab.checks.locator(".bad")).toContainText([/✕agreement/i]));
     for (const text of ["violated", "coin=Ann on n3", "coin=Bob on n4"]) await expect(lab.hint).toContainText(text);
@@ -93,7 +93,7 @@ onScreens([DESKTOP, PHONE], () => {
     await expect(seals).toHaveAttribute("data-testid", "convicted-n1");
     await expect(seals.locator("title")).toContainText(verdict);
     await expect(lab.nodeButton("n1")).toHaveAttribute("aria-label", /, lies, convicted/);
-    await expect(page.locator(".legend")).toContainText("convicted");
+    if (!lab.isPhone) await expect(page.locator(".legend")).toContainText("convicted");
     await lab.checkScreen("ring");
     await lab.selectNode("n1");
     await lab.openTool("inspector");

@@ -340,5 +340,7 @@ test("a low phone shows the stale value, the result's heading and a lagging log"
   await page.reload();
   await expect(page.locator(".result > :first-child")).toBeInViewport({ ratio: 0.9 });
   await open(page, "figure-8");
-  await expect(lab.node("n4")).toContainText("lags 2");
+  await expect(page.locator(".row[data-of=n4] .entry")).not.toHaveCount(
+    await page.locator(".row[data-of=n1] .entry").count(),
+  );
 });

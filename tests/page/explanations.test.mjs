@@ -4,10 +4,12 @@ import { DESKTOP, expect, light, onScreens, test } from "../browser/fixtures.mjs
 
 test("a commit highlights its replicas and explains the entry", async ({ lab, page }) => {
   await lab.openAt("leader-lost", 0.43);
+  await lab.showView("ring");
   await lab.stepUntil(page.getByTestId("support"));
   await expect(page.getByTestId("support")).toHaveText("on 3 of 5 disks");
   await expect(page.getByTestId("copy")).toHaveCount(3);
   await lab.checkScreen("copies");
+  await lab.showView("both");
   await page.locator(".log .entry.committed").first().click();
   await expect(lab.reasons.first()).toHaveText(
     /^Why is entry 1 committed\?Entry 1 of term .* of 5 voters hold it on disk \(n/,

@@ -74,6 +74,7 @@ test("an episode replays, and a caption leads to its rule", async ({ page }) => 
   const caption = page.getByTestId("hint");
   await page.getByTestId("crash-leader").click();
   await stepUntil(page, "became leader in term");
+  await page.getByTestId("what-happened").click();
   await page.getByTestId("episode-line").filter({ hasText: "crashed" }).click();
   await caption.getByText("The leader, n1, crashed.").waitFor();
   await expect(page.getByTestId("phases").locator("[aria-current]")).toHaveText("Timeout");
@@ -147,16 +148,17 @@ onScreens([PHONE], () => {
 
   test("a phone reaches the episodes and the rule, and the picture keeps its size", async ({ page }) => {
     const picture = page.getByTestId("home").locator(".picture");
-    const bounds = await picture.boundingBox();
     await page.getByTestId("crash-leader").tap();
+    await page.locator(".home.wide").waitFor();
+    const bounds = await picture.boundingBox();
     await stepUntil(page, "became leader in term");
     await page.getByText("What happened").tap();
     await expect(page.getByTestId("episode-line").last()).toBeInViewport();
     expect(await picture.boundingBox()).toEqual(bounds);
     await page.keyboard.press("Escape");
-    await expect(page.locator(".drawer")).toBeHidden();
+    await expect(page.locator("#episodes")).toBeHidden();
     await page.getByText("What happened").tap();
-    await page.locator(".drawer").getByTestId("show-rule").tap();
+    await page.locator("#episodes").getByTestId("show-rule").tap();
     await page.locator("[data-panel=debugger]").waitFor();
   });
 
@@ -175,11 +177,36 @@ test("the link to an article follows the protocol", async ({ page }) => {
   }
 });
 
-test("lecture mode enlarges the caption", async ({ page }) => {
-  const fontSize = () => page.getByTestId("hint").evaluate((hint) => parseFloat(getComputedStyle(hint).fontSize));
-  const normalSize = await fontSize();
-  await page.evaluate(() => (location.hash = "#protocol=pbft&lecture"));
-  await expect.poll(fontSize).toBeGreaterThan(1.4 * normalSize);
+test("lecture mode enlarges the caption and the picture, and the headline gives way", async ({ lab, page }) => {
+  await page.setViewportSize({ width: 1366, height: 650 });
+  const fontSize = (element) => parseFloat(getComputedStyle(element).fontSize);
+  const normalSize = await lab.hint.evaluate(fontSize);
+  await lab.press("l");
+  await expect.poll(() => lab.hint.evaluate(fontSize)).toBeGreaterThan(1.4 * normalSize);
+  await expect(page).toHaveURL(/lecture/);
+  await page.getByTestId("protocol-pbft").click();
+  await stepUntil(page, "prepared");
+  expect((await page.locator(".home .picture").boundingBox()).x).toBe(0);
+  await expect(page.getByTestId(/^tally-/)).toHaveCount(4);
+  const smallest = (texts) => Math.min(...texts.map((text) => parseFloat(getComputedStyle(text).fontSize)));
+  expect(await page.locator(".picture text").evaluateAll(smallest)).toBeGreaterThanOrEqual(16);
+});
+
+test("the visitor chooses the number of servers, which the address keeps", async ({ lab, page }) => {
+  await page.getByRole("button", { name: "More servers" }).click();
+  await expect(lab.nodes).toHaveCount(6);
+  await page.reload();
+  await expect(page.locator(".home .row")).toHaveCount(6);
+  await expect(page.getByTestId("servers")).toHaveText("6 servers");
+});
+
+test("a step keeps its arrows, and the servers that it does not name recede", async ({ page }) => {
+  await page.getByTestId("crash-leader").click();
+  await stepUntil(page, "became leader in term");
+  await expect(page.locator(".node.receded")).not.toHaveCount(0);
+  await expect(page.locator(`${LEADER}.receded`)).toHaveCount(0);
+  await expect(page.getByTestId("focus")).toBeVisible();
+  await expect(page.locator(".picture")).toContainText("✓ vote");
 });
 
 onScreens([reducedMotion(DESKTOP)], () => {
@@ -207,7 +234,7 @@ test("a damaged link leads to the Laboratory, whose faults remain on the first s
   await page.locator("[data-status=crashed]").waitFor();
   await page.evaluate(() => (location.hash = ""));
   await page.locator(".home [data-node=n2][data-status=crashed]").waitFor();
-  await page.locator(".home").getByRole("link", { name: "Laboratory" }).click();
+  await page.locator(".places").getByRole("link", { name: "Laboratory" }).click();
   await page.locator(".stage [data-node=n2][data-status=crashed]").waitFor();
 });
 
@@ -233,6 +260,7 @@ test("the visitor's run can be sped up, shared, rewound and continued in the Lab
   await lab.expectStatus("n1", "crashed");
 
   await lab.open(link);
+  await expect(page.getByTestId("home")).toBeVisible();
   expect(await moment()).toEqual(shared);
 });
 

@@ -18,10 +18,18 @@ test("the keyboard plays, steps and seeks", async ({ lab }) => {
   await lab.press("Space");
   const paused = await lab.until(({ playing }) => !playing);
 
-  const forward = await lab.step(paused);
+  // The arrow keys move by steps, and by single events beside the event list.
+  await lab.press("ArrowLeft", "ArrowLeft");
+  const { position: previous } = await lab.state();
+  expect(previous).not.toBe(paused.position);
+  await lab.press("ArrowRight");
+  const next = await lab.until(({ position, playing }) => !playing && position !== previous);
+  await lab.openPanel("events");
+  await lab.press("ArrowRight");
+  const event = await lab.until(({ position }) => position !== next.position);
   await lab.press("ArrowLeft");
-  await lab.until(({ position }) => position === paused.position);
-  expect(await lab.step(paused)).toMatchObject({ position: forward.position, moment: forward.moment });
+  await lab.until(({ position }) => position === next.position);
+  expect(await lab.step(next)).toMatchObject({ position: event.position, moment: event.moment });
 
   await lab.press("Home");
   await lab.until(({ seconds, leader }) => seconds === 0 && !leader);

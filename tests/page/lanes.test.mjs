@@ -10,7 +10,7 @@ onScreens([DESKTOP, reducedMotion(PHONE)], () => {
     for (const phase of ["pre-prepare", "prepare", "commit"])
       await expect(page.locator(`[data-step="s1 ${phase}"]`)).not.toHaveCount(0);
     await expect(page.getByTestId("flight").nth(19)).toBeAttached();
-    await expect(page.locator(".votes")).not.toHaveCount(0);
+    await expect(page.getByTestId(/^tally-/)).not.toHaveCount(0);
     await lab.checkScreen("pbft");
 
     await page.locator(".flight .reach").first().dispatchEvent("click");

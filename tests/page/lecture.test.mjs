@@ -44,7 +44,7 @@ onScreens([PROJECTOR, light(PROJECTOR)], () => {
     await lab.press("l");
     await expect(page.locator(".app.lecture")).toBeVisible();
     for (const [key, view] of [
-      ["1", "ring"],
+      ["1", "both"],
       ["2", "lanes"],
       ["3", "log"],
     ]) {
@@ -67,8 +67,7 @@ onScreens([PROJECTOR, light(PROJECTOR)], () => {
       await lab.press("l", "4");
       await expect(page.locator(".board-only")).toBeVisible();
       await expectLarge(scenario);
-      const areSideBySide = ([a, b]) => a.getCTM().f === b.getCTM().f && a.getCTM().e < b.getCTM().e;
-      await expect.poll(() => page.locator(".votes").evaluateAll(areSideBySide), scenario).toBe(true);
+      await expect(page.locator(".board .row").first()).toBeVisible();
     }
   });
 });

@@ -42,11 +42,11 @@ onScreens([PHONE], () => {
 
   test("a phone shows the votes alone, with the certificates in the view change", async ({ lab, page }) => {
     await openLesson(lab, "pbft-normal-case/4");
-    await page.getByTestId("votes-n4").waitFor();
+    await page.locator(".board .row[data-of=n4]").waitFor();
     await expect(page.locator("[data-node]"), "the cluster is left out").toHaveCount(0);
     await predict(page, "Ann's, on all replicas");
     await expect(page.getByTestId("new-view").getByTestId("certificate")).toHaveCount(2);
-    await expect(page.getByText("executed seat=Ann")).toHaveCount(4);
+    await expect(page.locator(".entry.committed").filter({ hasText: "seat=Ann" })).toHaveCount(4);
     expect(await axe(page)).toEqual([]);
   });
 });

@@ -139,7 +139,7 @@ test("a link distinguishes simultaneous records", async ({ lab }) => {
     second = await lab.step(first);
   }
   // A link that stored only the time would open after both events.
-  await lab.press("ArrowLeft");
+  await lab.stepBack();
   await lab.until(({ position }) => position === first.position);
   await lab.open(await lab.share());
   await expect.poll(() => lab.state()).toMatchObject({ time: first.time, position: first.position });

@@ -143,7 +143,7 @@ onScreens([DESKTOP, PHONE], () => {
     await expect(lab.nodeButton("n1")).toHaveAttribute("aria-label", /retired, no vote/);
     await lab.checkScreen("lanes");
     await lab.showView("board");
-    await expect(page.locator(".board.alone")).toContainText("epoch 1, two-round, term ");
+    await expect(page.locator(".board.alone .row[data-of=n5]")).toBeVisible();
     await lab.checkScreen("board");
     await lab.showView("log");
     await lab.checkScreen("log");

@@ -4,7 +4,8 @@ import { DESKTOP, PHONE, axe, expect, onScreens, test } from "../browser/fixture
 import { expectClusterVisible, readDensity, resize, untilLaidOut } from "../browser/layout.mjs";
 
 const MAX_WORDS = 200;
-const MAX_CONTROLS = 35;
+/** Six of them are Back, Next and the fault buttons. */
+const MAX_CONTROLS = 41;
 
 async function expectSparse(page, name) {
   await untilLaidOut(page);
@@ -106,7 +107,7 @@ test("a comparison shows all nodes at any window size", async ({ lab, page }) =>
   ]) {
     await resize(page, width, height);
     await expect(page.locator(".side .ring.scrolls"), `${width}x${height}`).toHaveCount(0);
-    await expect(page.locator(".side .log-tail").first()).toBeVisible();
+    await expect(page.locator(".side .log .row").first()).toBeVisible();
   }
   await lab.press("l");
   await untilLaidOut(page);

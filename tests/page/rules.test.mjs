@@ -50,7 +50,7 @@ onScreens([light(DESKTOP)], () => {
 test("a comparison survives a reload and Back", async ({ lab, page }) => {
   const titles = page.locator("[data-testid=side-title] span");
   const expectPictures = async (count) => {
-    await expect(page.locator(".side .picture > * > svg")).toHaveCount(count);
+    await expect(page.locator(".side .picture > .ring > svg")).toHaveCount(count);
     await lab.untilComputed();
   };
   await lab.open();

@@ -67,8 +67,8 @@ test("the partition tool splits the selected nodes and heals", async ({ lab }) =
   await lab.leader(old.id);
   await lab.pause();
   await lab.checkScreen("partition");
-  await lab.click("heal");
-  await lab.play();
+  await lab.click("cut-network");
+  await lab.expectPlaying(true);
   await expect(lab.node(old.id)).toHaveAttribute("data-role", "follower");
 });
 

@@ -133,43 +133,49 @@ async function expectPictureSize(page, width, height) {
 onScreens([reducedMotion(DESKTOP)], () => {
   test("the node menu partitions and crashes a node, and the picture keeps its size", async ({ lab, page }) => {
     await lab.openAt("pbft-two-liars", 0.7);
-    await expectPictureSize(page, 860, 400);
+    await expectPictureSize(page, 1060, 640);
     await lab.selectNode("n3");
     await lab.actOnNode("isolate");
-    await expect(page.getByTestId("quorum")).toHaveText(["3 of 4: a quorum", "1 of 4: no quorum"]);
+    await expect(page.getByTestId("quorum")).toHaveText([/^3 of 4\W*a quorum$/, /^1 of 4\W*no quorum$/]);
     await lab.actOnNode("crash");
     await lab.expectStatus("n3", "crashed");
     await expectClusterVisible(page);
 
+    await lab.press("i");
     await resize(page, 390, 844);
     await expect(page.locator(".app.phone")).toBeVisible();
-    await expectPictureSize(page, 390, 260);
+    await expectPictureSize(page, 390, 490);
     await lab.checkScreen("phone");
     await resize(page, 1280, 720);
     await lab.openTool("lecture");
     await expect(page.locator(".app.lecture")).toBeVisible();
-    await expectPictureSize(page, 800, 280);
+    await expectPictureSize(page, 800, 270);
   });
 });
 
-test("a laptop has the logs beside the ring, and small windows keep them at the nodes", async ({ lab, page }) => {
+test("a laptop has the table beside the ring, and a phone below it", async ({ lab, page }) => {
+  const boxes = () => Promise.all([".ring", ".log"].map((part) => page.locator(part).boundingBox()));
   await page.setViewportSize({ width: 1366, height: 650 });
   await lab.openAt("leader-lost", 0.8);
-  await expectPictureSize(page, 764, 400);
-  const picture = await page.locator(".picture").boundingBox();
-  const logs = await page.getByTestId("log").boundingBox();
-  expect(logs.x).toBeGreaterThanOrEqual(picture.x + picture.width);
+  await expectPictureSize(page, 1366, 400);
+  await expect.poll(() => boxes().then(([ring, table]) => table.x >= ring.x + ring.width)).toBe(true);
 
   await resize(page, 390, 664);
   await expectPictureSize(page, 390, 320);
-  await expect(page.locator(".log-tail")).toHaveCount(5);
+  await expect.poll(() => boxes().then(([ring, table]) => table.y >= ring.y + ring.height)).toBe(true);
+  await expect(page.locator(".log .row")).toHaveCount(5);
 
   await lab.visit("");
-  await page.locator(".home .log-tail").first().waitFor();
+  await page.locator(".home .log").waitFor();
   await expect(page.locator("#still")).toHaveCount(0);
   await expectPictureSize(page, 390, 340);
+  await lab.click("next");
+  await expectPictureSize(page, 390, 374);
   await resize(page, 1366, 650);
-  await expectPictureSize(page, 969, 410);
+  await expectPictureSize(page, 1358, 409);
+  await lab.press("l");
+  await page.locator(".home.projected").waitFor();
+  await expectPictureSize(page, 1358, 396);
 });
 
 test("a comparison in lecture mode shows all nodes with their logs", async ({ lab, page }) => {
@@ -180,7 +186,7 @@ test("a comparison in lecture mode shows all nodes with their logs", async ({ la
   await expect(page.getByTestId("side")).toHaveCount(2);
   await lab.openTool("lecture");
   await untilLaidOut(page);
-  await expect(page.locator(".lecture .side .log-tail")).toHaveCount(10);
+  await expect(page.locator(".lecture .side .log .row")).toHaveCount(10);
   await expect(page.locator(".ring.scrolls")).toHaveCount(0);
   await expect(page.getByTestId("figures").locator("tbody")).not.toBeInViewport();
 });

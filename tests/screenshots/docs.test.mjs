@@ -168,7 +168,7 @@ test.describe(() => {
     await press("Make the primary lie");
     await recorder.recordUntil(caption("two different proposals"));
     await recorder.recordUntil(caption("The lie fails"));
-    await recorder.record(6000);
+    await recorder.record(4000);
     recorder.save(join(ROOT, path));
     expect(statSync(join(ROOT, path)).size).toBeLessThan(MAX_BYTES);
   });

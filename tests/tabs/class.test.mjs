@@ -121,7 +121,7 @@ test("five phones elect a leader, and the presenter replaces a voter, partitions
   );
   await untilText(projector, "[data-testid=hint]", /^[A-Z][a-z]+ and [A-Z][a-z]+ both act as leader/);
   const copies = () =>
-    projector.$$eval(".log-tail", (logs) => logs.filter((log) => log.textContent.includes("x=lost")).length);
+    projector.$$eval(".log .row", (logs) => logs.filter((log) => log.textContent.includes("x=lost")).length);
   await few.type("#value", "lost\n");
   await until("the doomed entry", async () => (await copies()) === 2);
   await surely(await leader(), "set", "x", "won");

@@ -240,11 +240,7 @@ impl Component for App {
             }
         }
 
-        self.model.preferences.fits_two_views = if self.model.player().pair().is_some() {
-            self.viewport().fits_tables_in_comparison()
-        } else {
-            self.viewport().fits_two_views()
-        };
+        self.model.preferences.fits_two_views = self.viewport().fits_two_views();
         self.model.preferences.is_wide = !self.viewport().is_narrow();
         self.start_notice_timer(context);
         if self.embedding.is_some() {
@@ -409,8 +405,13 @@ impl App {
     fn laboratory_page(&self) -> Html {
         let model = &self.model;
         let shown_views = model.shown_views();
-        let shows_two_views =
-            shown_views == Views::Both || (shown_views.has_lower_view() && model.preferences.fits_two_views);
+        // The cluster's picture includes its table.
+        let shows_two_views = match shown_views {
+            Views::Both => model.laboratory.editor.logs.is_some(),
+            Views::Lanes => model.preferences.fits_two_views && model.player().pair().is_none(),
+            Views::Ring | Views::Round | Views::Log | Views::Board => false,
+        };
+        let has_table = shows_two_views || !shown_views.has_picture();
         let views_class = match shown_views {
             Views::Both | Views::Lanes if shows_two_views => "both",
             Views::Both | Views::Ring | Views::Lanes | Views::Round => "ring-only",
@@ -422,10 +423,11 @@ impl App {
         html! {
             <div class={self.page_classes()} style={self.lecture_zoom_style()}>
                 { self.page_header(true) }
-                <main ref={self.stage_ref.clone()} class={classes!("stage", views_class, self.has_table_beside().then_some("table-beside"), model.player().computing().map(|_| "computing"))} {inert} aria-busy={(!model.run().has_reached_seek_target()).to_string()} aria-label={regions::STAGE}>
+                <main ref={self.stage_ref.clone()} class={classes!("stage", views_class, model.player().computing().map(|_| "computing"))} {inert} aria-busy={(!model.run().has_reached_seek_target()).to_string()} aria-label={regions::STAGE}>
                     if let Some(pair) = model.player().pair() { { self.comparison_stage(pair) } } else {
                         if shown_views.has_picture() {
                             <div class="ring-box">
+                                if model.shows_cluster() && !self.has_faults_in_bar() { { self.fault_buttons() } }
                                 <div class="picture" ref={self.picture_ref.clone()}>{ self.render_picture(model.run(), &self.on_action) }</div>
                                 { self.live_status() }
                                 { self.caption() }
@@ -434,9 +436,9 @@ impl App {
                         }
                         if let Some(draft) = &model.laboratory.editor.logs {
                             { log_editor::view::editor(draft, model.player().can_undo(), &self.on_action) }
-                        } else if shows_two_views || !shown_views.has_picture() {
-                            { self.render_table(model.run(), &self.on_action) }
-                            if model.laboratory.has_editable_logs() { { log_editor::view::open_button(&self.on_action) } }
+                        } else {
+                            if has_table { { self.render_table(model.run(), &self.on_action) } }
+                            if model.laboratory.has_editable_logs() && (has_table || shown_views == Views::Both) { { log_editor::view::open_button(&self.on_action) } }
                         }
                         if !shown_views.has_picture() { { self.docked_menu() }{ self.live_status() }{ self.notice() } }
                     }
@@ -501,7 +503,8 @@ impl App {
         let run = player.run();
         let stage_times = if self.model.is_laboratory() { self.model.laboratory.stage_times() } else { None };
         let following = if run.is_live() && !run.is_disconnected() { Some(player.playback.following) } else { None };
-        let by_steps = (self.model.is_laboratory() && player.has_steps()).then(|| player.plays_by_steps());
+        let by_steps =
+            (self.model.is_laboratory() && player.has_steps() && !run.is_live()).then(|| player.plays_by_steps());
         html! {
             <TimelineBar second_run={self.second_lane()} marks={run.cursor.marks.clone()} hits={player.events.hits().or(stage_times)}
                 protocol={run.cursor.view.protocol_name()} time={run.cursor.time} position={run.cursor.position} time_window={player.timeline_window()} zoomable=true

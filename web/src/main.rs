@@ -31,6 +31,7 @@ mod document;
 mod editor;
 mod embed;
 mod event_list;
+mod fault_buttons;
 mod glossary;
 mod heap;
 mod help;

@@ -123,7 +123,8 @@ test("laboratory, log viewer and map share playback controls and shortcuts", asy
     bars.push(
       await page
         .locator(".time shell-transport button")
-        .evaluateAll((all) => all.map((it) => [it.title, it.offsetWidth, it.offsetHeight])),
+        // The laboratory's arrow keys move by steps, so its buttons for one event do not name them.
+        .evaluateAll((all) => all.map((it) => [it.title.replace(/ \([←→]\)$/, ""), it.offsetWidth, it.offsetHeight])),
     );
     const speed = Number(await page.getByTestId("speed").inputValue());
     await page.keyboard.press("+");

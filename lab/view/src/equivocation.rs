@@ -78,6 +78,25 @@ pub struct Equivocation {
 #[derive(Clone, Debug, Default)]
 pub struct ByzantineMessages {
     positions: Vec<SentPosition>,
+    /// The nodes that run as twins, each with the nodes to which its second copy talks.
+    twins: Vec<(NodeId, Vec<NodeId>)>,
+}
+
+impl ByzantineMessages {
+    /// The nodes to which the twin of `node` talks. Empty if it has none.
+    #[must_use]
+    pub fn twin_peers(&self, node: NodeId) -> &[NodeId] {
+        self.twins.iter().find(|(id, _)| *id == node).map_or(&[], |(_, peers)| peers)
+    }
+
+    /// Notes that `node` now runs `attacks` against these endpoints.
+    pub(crate) fn note_attacks(&mut self, node: NodeId, attacks: &[String], against: &[Endpoint]) {
+        self.twins.retain(|(id, _)| *id != node);
+        if attacks.iter().any(|attack| attack == quorumscope_lab::adversary::Attack::Twins.name()) {
+            let peer = |endpoint: &Endpoint| if let Endpoint::Node(peer) = endpoint { Some(*peer) } else { None };
+            self.twins.push((node, against.iter().filter_map(peer).collect()));
+        }
+    }
 }
 
 /// The values that one node has sent for one sequence number of one term.

@@ -163,6 +163,9 @@ impl View {
             // All other records are informational and do not change the view.
             _ => {}
         }
+        if let (Body::BecameByzantine { attacks, against }, Some(id)) = (&record.body, record.node) {
+            self.byzantine_messages.note_attacks(id, attacks, against);
+        }
         if !self.tabs.roster.tabs.is_empty() {
             self.fold_attacks(record);
         }

@@ -3,7 +3,6 @@
 //! A protocol's directory has three modules for this: `event_text` for events, `messages` for messages, and
 //! `presentation` with its [`Presentation`]. The registry generates the dispatch, so no other code names the protocol.
 
-use quorumscope_core::entry::Entry;
 use quorumscope_core::membership::Membership;
 use quorumscope_core::record::{AnyMessage, Names, Record, Role};
 use quorumscope_core::rules::Rule;
@@ -16,8 +15,8 @@ use crate::causes::{LeaderRounds, Lookup, Records, role};
 use crate::event_text::{Description, Rationale};
 use crate::paper::{Paper, paper_of};
 use crate::view_model::{
-    Board, MessageContext, MessageDisplay, MessageLabel, NewViewTable, NodeSet, Tally, TallyContext, ThreatDisplay,
-    VoteTag,
+    AcceptedEntry, Board, MessageContext, MessageDisplay, MessageLabel, NewViewTable, NodeSet, Tally, TallyContext,
+    ThreatDisplay, VoteTag,
 };
 use crate::{View, protocols};
 
@@ -88,7 +87,7 @@ pub struct Presentation {
     /// The text of a message in the cluster picture. `None` falls back to the message's display name.
     pub(crate) message_label: fn(&AnyMessage, MessageContext<'_>) -> Option<MessageLabel>,
     /// The values that a node has accepted but keeps outside its log until they commit.
-    pub(crate) accepted_entries: fn(&NodeView) -> Vec<Entry>,
+    pub(crate) accepted_entries: fn(&NodeView) -> Vec<AcceptedEntry>,
     /// The sets of nodes that back a value or a leader, oldest first.
     pub(crate) node_sets: fn(&View) -> Vec<NodeSet>,
     /// The nodes whose copies or votes committed an entry.

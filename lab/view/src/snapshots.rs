@@ -131,9 +131,12 @@ impl View {
     /// Notes a snapshot that node `id` begins to write. One that reaches past its log has come from its peers.
     pub(crate) fn note_snapshot_write(&mut self, id: NodeId, meta: &SnapshotMeta) {
         if self.nodes.get(&id).is_some_and(|node| meta.index > node.last_index()) {
+            // Only a Byzantine peer could have sent another state, which the node's applied state would reveal.
+            let may_be_forged = self.nodes.values().any(|node| node.is_byzantine);
+            let matched_at = if may_be_forged { None } else { Some(self.at) };
             let fetched = &mut self.snapshots.fetched;
             fetched.retain(|earlier| earlier.node != id);
-            fetched.push(FetchedSnapshot { node: id, index: meta.index, digest: meta.digest, matched_at: None });
+            fetched.push(FetchedSnapshot { node: id, index: meta.index, digest: meta.digest, matched_at });
         }
     }
 

@@ -3,7 +3,7 @@ export type Time = number | string;
 /** A node: 2, "n2", or a selector such as "leader", "any-follower" or "rest". */
 export type NodeName = number | string;
 /** "lanes" has a time axis; "round" shows one round by phase. "votes" and "blocks" are aliases for "board". */
-export type Panel = "ring" | "log" | "lanes" | "round" | "board" | "votes" | "blocks" | "timers";
+export type Panel = "cluster" | "ring" | "log" | "lanes" | "round" | "board" | "votes" | "blocks" | "timers";
 export type Stop = "caption" | "election" | "commit" | "fault" | "violation" | "none";
 export type Theme = "auto" | "light" | "dark";
 
@@ -61,7 +61,7 @@ export interface Options {
   loop?: boolean;
   /** The events at which playback pauses. Default: "caption". */
   pauseAt?: Stop[] | string | null;
-  /** The panels to show. Default: "ring". */
+  /** The panels to show. Default: "cluster", which is the ring with the table of logs and votes. */
   panels?: Panel[] | string | null;
   /** The panels to show instead if the figure is less than 480 pixels wide. Default: `panels`. */
   narrowPanels?: Panel[] | string | null;

@@ -7,11 +7,13 @@
 
 use quorumscope_catalogue::{self as catalogue, NamedRun};
 use quorumscope_core::types::Time;
+use quorumscope_lab::protocols::ProtocolName;
 use quorumscope_lab::scenario::{self, Expect, MAX_DOCUMENT_BYTES, Scenario, ScenarioError, parse_duration};
 use toml::de::DeTable;
 
 use crate::control::{Control, line_error};
 use crate::draw::cluster::Details;
+use crate::draw::logs::TableParts;
 use crate::outcome::{self, DEFAULT_FACTS, Fact};
 use crate::speed::{Speed, latency};
 use crate::{Error, Panel, first_screen};
@@ -190,7 +192,10 @@ impl Script {
         let written = (core::mem::take(&mut scenario.expect), until);
         scenario.until = until.max(MIN_RUN_LENGTH);
 
-        let chosen_details = read_details(text)?.or(named_run.and_then(page_details)).unwrap_or_default();
+        let chosen_details =
+            read_details(text, scenario.protocol)?.or(named_run.and_then(|run| page_details(run, scenario.protocol)));
+        let chosen_details =
+            chosen_details.unwrap_or(Details { table: Some(TableParts::LOGS_AND_VOTES), ..Details::default() });
         let panels = match paper_view {
             Some("both") => vec![Panel::Cluster, Panel::Logs],
             Some(view) => vec![Panel::named(view)?],
@@ -295,23 +300,28 @@ impl Script {
 }
 
 /// The details that a lesson page selects, if it does.
-fn page_details(run: &NamedRun) -> Option<Details> {
+fn page_details(run: &NamedRun, protocol: ProtocolName) -> Option<Details> {
     if run.show.is_empty() {
         return None;
     }
-    Some(Details::for_lesson(|name| run.show.contains(&name)))
+    Some(chosen_details(run.show, protocol))
+}
+
+fn chosen_details(names: &[&str], protocol: ProtocolName) -> Details {
+    let shows = |name: &str| names.contains(&name);
+    Details { table: TableParts::chosen(protocol, shows), ..Details::for_lesson(shows) }
 }
 
 /// Parses the first `#: show` line, if there is one. It takes the same names of details as a lesson page.
-fn read_details(text: &str) -> Result<Option<Details>, ScenarioError> {
+fn read_details(text: &str, protocol: ProtocolName) -> Result<Option<Details>, ScenarioError> {
     let Some((number, _, names)) = directives(text).find(|(_, keyword, _)| *keyword == "show") else { return Ok(None) };
     let names: Vec<&str> = names.split(' ').filter(|name| !name.is_empty()).collect();
-    let details_with_only = |name: &str| Details::for_lesson(|detail| detail == name);
+    let details_with_only = |name: &str| chosen_details(&[name], ProtocolName::Raft);
     if let Some(name) = names.iter().find(|name| details_with_only(name) == details_with_only("")) {
         let message = format!("no detail is named \"{name}\"; write a list such as #: show roles clients values");
         return Err(line_error(number, message));
     }
-    Ok(Some(Details::for_lesson(|detail| names.contains(&detail))))
+    Ok(Some(chosen_details(&names, protocol)))
 }
 
 /// Parses a scenario with `options` overriding its keys, and also returns whether it sets `until`. The overrides are

@@ -37,7 +37,7 @@ impl App {
             <div class="top" inert={model.is_blank}>
                 <shell-header {page} {keys} {link} {offers}
                     note={model.player().note.clone()} lecture={model.preferences.lecture.to_string()} blank={model.is_blank.to_string()} />
-                if has_tools { <section class="bar" aria-label={regions::BAR}>{ self.run_title() }{ self.toolbox() }</section> }
+                if has_tools { <section class="bar" aria-label={regions::BAR}>{ self.run_title() }if self.has_faults_in_bar() { { self.fault_buttons() } }{ self.toolbox() }</section> }
                 else { { self.debugger_button() } }
                 if let Some(container) = &self.legend_container { { create_portal(memoized((), |()| help::view::symbol_legend()), container.clone()) } }
             </div>
@@ -65,7 +65,6 @@ impl App {
         let is_menu = self.viewport().needs_tool_menu() || model.preferences.lecture || model.shows_counterexample();
         let views = toolbar::view::ViewsProps {
             views: model.shown_views(),
-            fits_two_views: model.laboratory.fits_two_views(&model.preferences),
             board: model.player().board_kind(),
             on_action: self.on_action.clone(),
         };
@@ -156,11 +155,10 @@ fn open_embed_page(model: &Model) {
 /// Returns the panels of an embedded figure that best match the page's views.
 fn figure_panels(views: Views) -> &'static str {
     match views {
-        Views::Both => "ring log",
-        Views::Ring => "ring",
+        Views::Both | Views::Ring => "cluster",
         Views::Round => "round",
         Views::Board => "board",
-        Views::Lanes => "ring lanes",
+        Views::Lanes => "cluster lanes",
         Views::Log => "log",
     }
 }

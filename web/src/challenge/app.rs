@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use quorumscope_figure::Panel;
 use quorumscope_figure::challenges::Challenge;
 use yew::prelude::*;
 
@@ -62,16 +61,6 @@ impl App {
         }
     }
 
-    /// Whether a challenge's logs are drawn next to their nodes, because a phone has no space for the table. A hard
-    /// challenge needs the space for its messages on a projector too.
-    pub(crate) fn has_logs_at_nodes(&self) -> bool {
-        let Some(game) = self.model.game() else { return false };
-        if game.challenge.is_hard() {
-            return game.challenge.show.below.is_some() && !self.viewport().fits_table_and_details();
-        }
-        self.viewport().is_phone() && game.challenge.show.below == Some(Panel::Logs)
-    }
-
     /// Renders the panel and the stage of an open challenge.
     fn open_challenge_view(&self, screen: &ChallengeScreen) -> Html {
         let model = &self.model;
@@ -80,7 +69,7 @@ impl App {
         let finished_turns = screen.finished_turns();
         let inert = model.is_blank;
         let has_space = self.viewport().fits_two_views() || !self.viewport().is_phone();
-        let has_table = display.below.is_some() && has_space && !self.has_logs_at_nodes();
+        let has_table = display.below.is_some() && has_space && display.details.table.is_none();
         let props = PanelProps {
             game: game.clone(),
             finished_turns,

@@ -8,6 +8,8 @@ use proptest::prelude::*;
 use quorumscope_core::record::{AnyHard, Endpoint};
 use quorumscope_core::types::{ClientId, NodeId, Time};
 use quorumscope_figure::draw::cluster::{ClusterPicture, Details, Highlights};
+use quorumscope_figure::draw::logs::{self, TableParts};
+use quorumscope_figure::draw::stage::Stage;
 use quorumscope_figure::draw::traffic::TrafficFrame;
 use quorumscope_figure::draw::{lanes, round};
 use quorumscope_figure::lessons::{self, PageDisplay, Panels};
@@ -40,11 +42,18 @@ const WINDOWS: [(Pixels, bool, Pixels); 3] = [
     ((390.0, 844.0), false, (390.0, 260.0)),
 ];
 
-fn cluster_spaces() -> impl Iterator<Item = Space> {
+/// The smallest sizes of the cluster's picture in the same windows. It has no panel below it.
+const CLUSTER_PICTURES: [Pixels; 3] = [(1060.0, 640.0), (800.0, 270.0), (390.0, 490.0)];
+
+fn spaces_for(details: Details) -> impl Iterator<Item = Space> {
     let size = |(width, height)| Size { width, height };
-    WINDOWS.into_iter().map(move |(window, lecture, picture)| {
-        Viewport::new(size(window), lecture).cluster_space(size(picture), Details::default())
+    WINDOWS.into_iter().zip(CLUSTER_PICTURES).map(move |((window, lecture, _), picture)| {
+        Viewport::new(size(window), lecture).cluster_space(size(picture), details)
     })
+}
+
+fn cluster_spaces() -> impl Iterator<Item = Space> {
+    spaces_for(Details::default())
 }
 
 /// The picture sizes of a lesson in the same three windows.
@@ -78,11 +87,7 @@ fn is_label(shape: &Shape) -> bool {
 }
 
 fn message_shapes(cluster: &ClusterPicture, view: &View, time: Micros) -> Vec<Shape> {
-    cluster.messages(
-        view,
-        TrafficFrame { time, pace: Pace::Smooth, losses: &[], fade_duration: Micros::ZERO, selection: None },
-        &[],
-    )
+    cluster.messages(view, TrafficFrame::at(time), &[])
 }
 
 /// The smallest legible radius of a node, in pixels.
@@ -90,6 +95,8 @@ const MIN_NODE_RADIUS: f64 = 22.0;
 
 /// Returns all layout defects in the cluster picture of a view.
 fn cluster_flaws(view: &View, time: Time, space: Space, details: Details) -> Vec<String> {
+    let picture = Bounds::new(Point::default(), space.size.width, space.size.height);
+    let Stage { ring: space, details, table } = Stage::new(view, space, details, false, None);
     let cluster = ClusterPicture::new(view, Layout::scrollable(space, &details.participants(view)), details, false);
     let space = cluster.layout.space;
     let layout = &cluster.layout;
@@ -103,6 +110,9 @@ fn cluster_flaws(view: &View, time: Time, space: Space, details: Details) -> Vec
     shapes.extend(cluster.commit_notice(["entry 12 is committed", "on 3 of 5 disks"], &[NodeId(1)], 1.0));
     let legend = Bounds::new(Point::default(), space.size.width, space.reserved.0);
     let mut flaws = legibility_faults(&shapes, space.size, &[legend]);
+    if let Some((_, options)) = &table {
+        flaws.extend(legibility_faults(&logs::draw(view, options, None, None), options.space.size, &[]));
+    }
 
     let mut require = |holds: bool, flaw: String| {
         if !holds {
@@ -111,12 +121,20 @@ fn cluster_flaws(view: &View, time: Time, space: Space, details: Details) -> Vec
     };
     require(dots_are_behind, "a heartbeat can cover a named message".into());
     require(count_texts(&shapes, "name") == view.nodes.len(), "a name is missing".into());
-    require(!details.roles || count_texts(&shapes, "role") >= view.nodes.len(), "a role is missing".into());
+    require(
+        !details.roles || table.is_some() || count_texts(&shapes, "role") >= view.nodes.len(),
+        "a role is missing".into(),
+    );
     let notes: usize = view.nodes.values().map(|node| view.notes(node).len()).sum();
-    require(count_texts(&shapes, "role note") >= notes || !layout.sides.is_empty(), "a note is missing".into());
+    require(
+        count_texts(&shapes, "role note") >= notes || !details.notes || !layout.sides.is_empty(),
+        "a note is missing".into(),
+    );
     let running = view.nodes.values().filter(|node| node.liveness == Liveness::Up).count();
-    require(!details.terms || count_texts(&shapes, "term") >= running, "a term is missing".into());
-    require(layout.radius >= MIN_NODE_RADIUS, format!("the radius is {:.0}", layout.radius));
+    // Beside a table, the nodes shrink before the picture scrolls.
+    let is_shrunk = table.is_some() && layout.radius < MIN_NODE_RADIUS;
+    require(!details.terms || is_shrunk || count_texts(&shapes, "term") >= running, "a term is missing".into());
+    require(layout.radius >= MIN_NODE_RADIUS || is_shrunk, format!("the radius is {:.0}", layout.radius));
 
     for (index, side) in layout.sides.iter().enumerate() {
         let mut others = layout.sides[..index].iter();
@@ -125,7 +143,7 @@ fn cluster_flaws(view: &View, time: Time, space: Space, details: Details) -> Vec
     }
 
     // Without timers and selections, only the leader's thick outline reaches beyond a node.
-    let rim = if details.timers || details.controls { RIM_WIDTH } else { 2.5 };
+    let rim = if (details.timers || details.controls) && !is_shrunk { RIM_WIDTH } else { 2.5 };
     for (node, at) in layout.nodes() {
         let side_bounds = layout.group_region(node).0;
         let disc = Bounds::new(at, 0.0, 0.0).grown(layout.radius + RIM_WIDTH);
@@ -136,7 +154,7 @@ fn cluster_flaws(view: &View, time: Time, space: Space, details: Details) -> Vec
             format!("{node} touches a node"),
         );
         if details.actions {
-            let picture = Bounds::new(Point::default(), space.size.width, space.size.height);
+            let picture = picture.union(Bounds::new(Point::default(), space.size.width, space.size.height));
             let surroundings =
                 Surroundings::new(layout, Selection::Node(node), None, picture).expect("the node is drawn");
             let menu = surroundings.place_menu(&grid_sizes(4, 68.0));
@@ -148,9 +166,12 @@ fn cluster_flaws(view: &View, time: Time, space: Space, details: Details) -> Vec
 
 fn flaws_in_all_windows(case: &str, view: &View, time: Time) -> Vec<String> {
     let mut reports = Vec::new();
-    for space in cluster_spaces() {
-        for flaw in cluster_flaws(view, time, space, Details::default()) {
-            reports.push(format!("{case}, {} wide: {flaw}", space.size.width));
+    for table in [None, Some(TableParts { progress: true, ..TableParts::LOGS_AND_VOTES })] {
+        let details = Details { table, ..Details::default() };
+        for space in spaces_for(details) {
+            for flaw in cluster_flaws(view, time, space, details) {
+                reports.push(format!("{case}, {} wide, table {}: {flaw}", space.size.width, table.is_some()));
+            }
         }
     }
     reports
@@ -165,7 +186,7 @@ fn lesson_display(name: &str) -> Option<PageDisplay> {
 
 /// Returns the size left for a lesson's picture above the log or the board.
 fn size_above_table(display: &PageDisplay, viewport: Viewport, view: &View, (width, height): Pixels) -> Size {
-    if viewport.lesson_panels(display) != Panels::Both {
+    if viewport.lesson_panels(display) != Panels::Both || display.details.table.is_some() {
         return Size { width, height };
     }
     let table = viewport.table_size(display, view, width);
@@ -400,7 +421,6 @@ proptest! {
         share in 0.0..1.0_f64,
         sides in prop::collection::vec((0..4_u8, any::<bool>()), 1..=7),
         is_partitioned: bool,
-        entries: bool,
         lecture: bool,
     ) {
         let mut view = View::default();
@@ -416,7 +436,7 @@ proptest! {
         view.clients.insert(ClientId(1), ClientView::default());
         let window = Size { width: f64::from(width), height: f64::from(height) };
         let picture = Size { width: (window.width * share).max(360.0), height: window.height * share };
-        let details = Details { entries, ..Details::default() };
+        let details = Details::default();
         let layout = Layout::scrollable(Viewport::new(window, lecture).cluster_space(picture, details), &details.participants(&view));
         prop_assert!(layout.radius >= MIN_NODE_RADIUS, "the radius is {}", layout.radius);
         for (node, at) in layout.nodes() {

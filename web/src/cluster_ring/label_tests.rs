@@ -9,6 +9,8 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use quorumscope_core::record::{Endpoint, Names};
 use quorumscope_core::types::Time;
 use quorumscope_figure::draw::cluster::{ClusterPicture, Details, Highlights};
+use quorumscope_figure::draw::logs::TableParts;
+use quorumscope_figure::draw::stage::Stage;
 use quorumscope_figure::draw::traffic::TrafficFrame;
 use quorumscope_figure::shape::{Geometry, Selection, Shape, bounding_box, overlap};
 use quorumscope_figure::{Overrides, Script};
@@ -39,8 +41,6 @@ struct Screen {
     name: &'static str,
     space: Space,
     details: Details,
-    /// Whether the page omits the logs at the nodes if the picture would have to scroll.
-    may_omit_logs: bool,
     /// Whether the run's quorums are one vote too small.
     is_weakened: bool,
     transition: Transition,
@@ -54,36 +54,30 @@ fn screens() -> [Screen; 5] {
 /// Like [`screens`], with pictures that are `extra_height` pixels higher.
 fn higher_screens(extra_height: f64) -> [Screen; 5] {
     let picture_size = |(width, height): (f64, f64)| Size { width, height: height + extra_height };
-    let screen = |name, space, details, may_omit_logs| Screen {
-        name,
-        space,
-        details,
-        may_omit_logs,
-        is_weakened: false,
-        transition: Transition::default(),
-    };
-    let home = |name, picture| screen(name, picture_space(picture_size(picture)), picture_details(Pace::Smooth), false);
-    let laboratory = |name, (width, height), lecture, picture, entries| {
-        let details = Details { entries, ..Details::default() };
-        let space = Viewport::new(Size { width, height }, lecture).cluster_space(picture_size(picture), details);
-        screen(name, space, details, true)
+    let screen =
+        |name, space, details| Screen { name, space, details, is_weakened: false, transition: Transition::default() };
+    let home = |name, picture| screen(name, picture_space(picture_size(picture), false), picture_details(Pace::Smooth));
+    let laboratory = |name, (width, height), lecture, picture| {
+        let details = Details { table: Some(TableParts::LOGS_AND_VOTES), ..Details::default() };
+        screen(
+            name,
+            Viewport::new(Size { width, height }, lecture).cluster_space(picture_size(picture), details),
+            details,
+        )
     };
     [
         home("first screen at 390×664", (390.0, 340.0)),
-        home("first screen at 1366×650", (969.0, 410.0)),
-        laboratory("Laboratory at 390×664", (390.0, 664.0), false, (390.0, 320.0), true),
-        laboratory("Laboratory at 1366×650", (1366.0, 650.0), false, (764.0, 400.0), false),
-        laboratory("lecture mode", (1280.0, 720.0), true, (800.0, 280.0), false),
+        home("first screen at 1366×650", (1040.0, 405.0)),
+        laboratory("Laboratory at 390×664", (390.0, 664.0), false, (390.0, 320.0)),
+        laboratory("Laboratory at 1366×650", (1366.0, 650.0), false, (1366.0, 400.0)),
+        laboratory("lecture mode", (1280.0, 720.0), true, (800.0, 265.0)),
     ]
 }
 
 impl Screen {
     fn picture(&mut self, view: &Shared<View>) -> Shared<ClusterPicture> {
-        let mut details = self.details;
-        if self.may_omit_logs && details.entries {
-            details.entries = Layout::without_scrolling(self.space, &details.participants(view)).is_some();
-        }
-        let inputs = LayoutInputs { view: view.clone(), space: self.space, details, weakened: self.is_weakened };
+        let Stage { ring, details, .. } = Stage::new(view, self.space, self.details, self.is_weakened, None);
+        let inputs = LayoutInputs { view: view.clone(), space: ring, details, weakened: self.is_weakened };
         self.transition.cluster(inputs, Pace::Steps, 0.0)
     }
 }
@@ -118,7 +112,7 @@ fn busiest_moment(timeline: &mut Timeline, start: Time, end: Time) -> Time {
 /// Draws the bundles of a frame, without their arrows.
 fn draw_bundles(picture: &ClusterPicture, view: &View, at: Time, selection: Option<Selection>) -> Vec<Shape> {
     let time = Micros::from(at);
-    let frame = TrafficFrame { time, pace: Pace::Smooth, losses: &[], fade_duration: Micros::ZERO, selection };
+    let frame = TrafficFrame { selection, ..TrafficFrame::at(time) };
     let mut shapes = picture.messages(view, frame, &[]);
     shapes.retain(|shape| selection_of(shape).is_some());
     shapes
@@ -126,10 +120,6 @@ fn draw_bundles(picture: &ClusterPicture, view: &View, at: Time, selection: Opti
 
 fn selection_of(shape: &Shape) -> Option<Selection> {
     shape.interaction.as_ref()?.selects
-}
-
-fn is_table(shape: &Shape) -> bool {
-    shape.interaction.as_ref().is_some_and(|own| own.test_id.as_deref() == Some("new-view"))
 }
 
 /// All texts in `shape`, joined.
@@ -140,14 +130,11 @@ fn text_of(shape: &Shape) -> String {
     }
 }
 
-/// What the checked frames have shown. A picture without labels or tallies would pass all checks.
+/// What the checked frames have shown. A picture without labels would pass all checks.
 #[derive(Clone, Copy, Debug, Default)]
 struct Shown {
     frames: usize,
     labels: usize,
-    /// The labels in frames that also have a tally, and in those that have the table of a new view.
-    labels_beside_tallies: usize,
-    labels_beside_tables: usize,
 }
 
 /// Asserts that each face among `shapes` is next to its Byzantine node, or else names that node.
@@ -169,7 +156,7 @@ fn check_faces(shapes: &[Shape], layout: &Layout, case: &str) {
     }
 }
 
-/// Asserts that a frame has few labels, which lie in the picture, and that no label or tally covers anything.
+/// Asserts that a frame has few labels, which lie in the picture, and that no label covers anything.
 fn check_frame(screen: &mut Screen, view: &Shared<View>, at: Time, shown: &mut Shown) {
     let picture = screen.picture(view);
     let mut labels = draw_bundles(&picture, view, at, None);
@@ -178,26 +165,7 @@ fn check_frame(screen: &mut Screen, view: &Shared<View>, at: Time, shown: &mut S
     assert!(labels.len() <= MAX_LABELS, "{case}: {} labels", labels.len());
 
     let mut obstacles = picture.nodes(&Highlights::default());
-    let is_tallies =
-        |shape: &Shape| shape.interaction.as_ref().is_some_and(|own| own.key.as_deref() == Some("tallies"));
-    let group = obstacles.remove(obstacles.iter().position(is_tallies).expect("the tallies have a group"));
-    let tallies = group.children();
     check_faces(&obstacles, &picture.layout, &case);
-    // Nothing may reach between the seats of a tally either, so its whole box counts.
-    let mut tally_boxes = Vec::new();
-    for tally in tallies.chunks(1) {
-        for obstacle in obstacles.chunks(1) {
-            assert!(!overlap(tally, obstacle), "{case}: {} covers {}", text_of(&tally[0]), text_of(&obstacle[0]));
-        }
-        obstacles.extend_from_slice(tally);
-        let bounds = bounding_box(tally).expect("a tally has seats");
-        let Some(Selection::Node(owner)) = selection_of(&tally[0]) else { panic!("a tally selects its node") };
-        for side in &picture.layout.sides {
-            let is_in_other_side = !side.nodes.contains(&owner) && side.bounds.overlaps(bounds.grown(-1.0));
-            assert!(is_table(&tally[0]) || !is_in_other_side, "{case}: {owner}'s tally is in another side");
-        }
-        tally_boxes.push(bounds);
-    }
 
     for label in &labels {
         let text = text_of(label);
@@ -205,7 +173,6 @@ fn check_frame(screen: &mut Screen, view: &Shared<View>, at: Time, shown: &mut S
         assert!(text.chars().count() > 1, "{case}: {text} is one letter");
         let bounds = bounding_box(label).expect("a label has a text").grown(-0.1);
         assert!(bounds.is_within(picture.layout.space.size), "{case}: {text} is cut off");
-        assert!(tally_boxes.iter().all(|tally| !tally.overlaps(bounds)), "{case}: {text} covers a tally");
         for obstacle in obstacles.chunks(1) {
             assert!(!overlap(label, obstacle), "{case}: {text} covers {}", text_of(&obstacle[0]));
         }
@@ -214,12 +181,6 @@ fn check_frame(screen: &mut Screen, view: &Shared<View>, at: Time, shown: &mut S
 
     shown.frames += 1;
     shown.labels += labels.len();
-    if !tallies.iter().all(is_table) {
-        shown.labels_beside_tallies += labels.len();
-    }
-    if tallies.iter().any(is_table) {
-        shown.labels_beside_tables += labels.len();
-    }
 }
 
 /// The moments of a run that are checked, in order: samples from the first fault on, the frames after the busiest
@@ -269,8 +230,8 @@ fn labels_of_lecture_runs_are_few_and_cover_nothing() {
         }
     }
     assert!(failures.is_empty(), "{failures:?}");
-    for Shown { frames, labels, labels_beside_tallies, labels_beside_tables } in shown {
-        assert!(labels > frames && labels_beside_tallies > 0 && labels_beside_tables > 0, "{shown:?}");
+    for Shown { frames, labels } in shown {
+        assert!(labels > frames, "{shown:?}");
     }
 }
 

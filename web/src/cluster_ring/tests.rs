@@ -101,11 +101,16 @@ fn every_wrong_attempt_leaves_an_explanation() {
 fn missing_entry_is_highlighted_until_the_next_move() {
     for (moves, count) in [("timeout.n5", 2), ("timeout.n5/partition.n4", 0), ("timeout.n2", 0)] {
         let view = open_challenge("elect-n5", moves).model.run().cursor.view.clone();
-        let tails = draw_cluster(&view, Details { entries: true, ..Details::default() });
-        for shapes in [tails, logs::draw(&view, Size::default(), None, None)] {
-            assert_eq!(texts_and_ids(&shapes).matches("decisive-entry").count(), count, "{moves}");
-        }
+        let shapes = logs::draw(&view, &logs::TableOptions::logs(Size::default()), None, None);
+        assert_eq!(texts_and_ids(&shapes).matches("decisive-entry").count(), count, "{moves}");
     }
+}
+
+#[test]
+fn twin_names_the_replicas_that_it_talks_to() {
+    let view = open_challenge("across-the-view-change", "twin.n2/ann.n3/step").model.run().cursor.view.clone();
+    let shown = texts_and_ids(&draw_cluster(&view, Details::default()));
+    assert!(shown.replace('\n', " ").contains("its twin talks to n2"), "{shown}");
 }
 
 #[test]
@@ -197,7 +202,7 @@ fn lesson_pages_mention_only_what_they_draw() {
                     (&["arc", "timer"][..], has_cluster && show.details.timers && shortest_timer.is_some()),
                     (&["crown"], show.details.roles && view.leader().is_some()),
                     (&["row", "dashed"], has_table),
-                    (&["log"], has_table || show.details.entries),
+                    (&["log"], has_table),
                     (&["link", "hear", "partition", "partitioned"], has_cut),
                 ] {
                     assert!(is_drawn || !mentions_any(text, nouns), "{name} draws none of {nouns:?}: {text}");

@@ -20,12 +20,6 @@ pub const LOST: &str = "lost";
 /// Legend label for the outline of a held message.
 pub const HELD: &str = "held";
 
-/// The notice that a value has been committed.
-#[must_use]
-pub fn commit_notice(value: &str) -> String {
-    format!("{value} is committed")
-}
-
 /// The button that splits the chosen nodes off.
 #[must_use]
 pub fn partition_button_label(chosen: &BTreeSet<NodeId>, names: &Names) -> String {

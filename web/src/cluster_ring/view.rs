@@ -1,19 +1,22 @@
-//! The stage, which shows the cluster as a ring of nodes.
+//! The stage, which shows the cluster as a ring of nodes, and the table of its logs and votes.
 //!
 //! The background and the nodes are redrawn on each event, and moving elements on each frame. The tools and the legend
 //! are drawn on top; the legend lists only what is currently visible. The caption is in `narration`.
 
 use std::collections::BTreeSet;
 
+use crate::log_table::view::LogTable;
+use crate::scene::step::Step;
 use quorumscope_core::internal::small_sort;
 use quorumscope_core::record::Command;
 use quorumscope_core::types::{LogIndex, NodeId};
 use quorumscope_figure::draw::cluster::{ClusterPicture, Details, Highlights};
-use quorumscope_figure::draw::node;
 use quorumscope_figure::draw::traffic::TrafficFrame;
+use quorumscope_figure::draw::{node, stage};
 use quorumscope_figure::shape::colour::{BAD, FOREGROUND, MUTED};
 use quorumscope_figure::shape::{Bounds, Shape, bounding_box, stroke};
 use quorumscope_view::step::Compared;
+use quorumscope_view::view_model::Focus;
 use quorumscope_view::{View, view_model};
 use yew::prelude::*;
 
@@ -48,7 +51,9 @@ pub struct Props {
     pub recent: Shared<Recent>,
     /// The explanations of the selection. For an entry, they name the nodes that hold it.
     pub insight: Shared<Insight>,
-    /// The space available for the cluster.
+    /// The narrator's current step.
+    pub step: Shared<Step>,
+    /// The space for the ring and the table.
     pub space: Space,
     /// The optional elements to draw.
     pub details: Details,
@@ -83,7 +88,16 @@ pub struct Props {
 /// The ring with everything on it.
 #[component]
 pub fn Stage(props: &Props) -> Html {
-    let Props { view, space, details, weakened, selection, tool, .. } = props;
+    let Props { view, weakened, selection, tool, .. } = props;
+    let focus = match &props.compared {
+        Some(compared) => Focus::of_rule(view, compared),
+        None => props.step.focus.clone(),
+    };
+    let parts = use_memo(
+        (view.clone(), props.space, props.details, *weakened, focus),
+        |(view, space, details, weakened, focus)| stage::Stage::new(view, *space, *details, *weakened, focus.as_ref()),
+    );
+    let stage::Stage { ring: space, details, table } = &*parts;
     let lasso = use_state(Vec::<Point>::new);
     let transition = use_mut_ref(Transition::default);
     let redraw = use_force_update();
@@ -122,6 +136,7 @@ pub fn Stage(props: &Props) -> Html {
         cluster: cluster.clone(),
         selection: *selection,
         tool: tool.clone(),
+        named: if is_choosing { Vec::new() } else { props.step.named_nodes() },
         on_action: on_action.clone(),
     };
 
@@ -142,8 +157,19 @@ pub fn Stage(props: &Props) -> Html {
         is_scrollable.then_some("scrolls"),
         (!details.controls).then_some("inert")
     );
+    // The tools are at the right edge of the whole picture, unless the ring clips them.
+    let table_width = if is_scrollable { 0.0 } else { props.space.size.width - space.size.width };
+    let ring_style = table.is_some().then(|| {
+        format!(
+            "width:{}px;height:{}px;--table-width:{}px",
+            px(space.size.width),
+            px(space.size.height),
+            px(table_width)
+        )
+    });
     html! {
-        <div ref={scroller} {class} {onscroll} tabindex={is_scrollable.then_some("0")}>
+        <>
+        <div ref={scroller} style={ring_style} {class} {onscroll} tabindex={is_scrollable.then_some("0")}>
             <svg {style} viewBox={format!("0 0 {:.0} {:.0}", size.width, size.height)} aria-label={regions::RING} role="group"
                 data-testid="ring" onpointerdown={on_down} onpointermove={on_move} onpointerup={on_up}>
                 <rect class="ground" width={px(size.width)} height={px(size.height)} onclick={deselect} />
@@ -159,6 +185,11 @@ pub fn Stage(props: &Props) -> Html {
             if details.legend { { memoized((view.clone(), !props.recent.losses.is_empty(), *details), ring_legend) } }
             if details.controls && details.tools { { memoized(tools_props(props), tool_buttons) } }
         </div>
+        if let Some((place, options)) = table {
+            <LogTable view={view.clone()} time={props.time} pace={props.pace} options={options.clone()} place={*place}
+                selection={*selection} compared={props.compared.clone()} on_action={on_action.clone()} />
+        }
+        </>
     }
 }
 
@@ -168,21 +199,18 @@ fn action_menu(props: &Props, cluster: &ClusterPicture, traffic: &[Shape], scrol
     const SCROLL_BAR: f64 = 10.0;
     let Props { space, on_action, .. } = props;
     let menu = props.menu.clone()?;
+    // The menu may cover the table.
     let mut visible = Bounds::new(Point::default(), space.size.width, space.size.height);
     if let Some(element) = scroller.and_then(NodeRef::cast::<web_sys::Element>) {
-        visible = visible.moved(0.0, f64::from(element.scroll_top()));
-        visible.to.x -= SCROLL_BAR;
+        let top = Point::new(0.0, f64::from(element.scroll_top()));
+        visible = Bounds::new(top, cluster.layout.space.size.width - SCROLL_BAR, f64::from(element.client_height()));
     }
 
     let is_subject =
         |shape: &&Shape| shape.interaction.as_ref().is_some_and(|hooks| hooks.selects == Some(menu.subject));
     let message_shape = traffic.iter().flat_map(Shape::children).find(is_subject);
     let message = message_shape.map(core::slice::from_ref).and_then(bounding_box);
-    let mut surroundings = Surroundings::new(&cluster.layout, menu.subject, message, visible)?;
-    // Labels without a log change with each role, and would make the menu jump.
-    if cluster.details.entries {
-        surroundings.shapes.extend_from_slice(cluster.routes.labels());
-    }
+    let surroundings = Surroundings::new(&cluster.layout, menu.subject, message, visible)?;
     Some(memoized(
         menu::view::Props { menu, surroundings: Some(surroundings), on_action: on_action.clone() },
         menu::view::menu,
@@ -247,6 +275,7 @@ struct StaticLayerProps {
     cluster: Shared<ClusterPicture>,
     selection: Option<Selection>,
     tool: Tool,
+    named: Vec<NodeId>,
     on_action: Callback<Action>,
 }
 
@@ -254,11 +283,12 @@ fn background_layer(props: &StaticLayerProps) -> Html {
     memoized_canvas(props.cluster.background(&props.view, props.selection), &props.on_action)
 }
 
-fn node_layer(StaticLayerProps { cluster, view, selection, tool, on_action, .. }: &StaticLayerProps) -> Html {
+fn node_layer(StaticLayerProps { cluster, view, selection, tool, named, on_action }: &StaticLayerProps) -> Html {
     let shapes = |chosen| {
         cluster.nodes(&Highlights {
             selection: *selection,
             chosen,
+            named: named.clone(),
             term: Some(glossary::view::era_tooltip_ids(view.term_noun())),
         })
     };
@@ -277,11 +307,11 @@ fn traffic_layers(props: &Props, cluster: &ClusterPicture, overlay: &[Shape]) ->
         losses: &recent.losses,
         fade_duration: *linger,
         selection: *selection,
+        step: Some(&props.step),
     };
-    let quorum = fading_commit(props).and_then(|(_, strength)| cluster.commit_quorum(&recent.support.nodes, strength));
     let highlights = match &props.compared {
         Some(compared) => cluster.compared_nodes(compared),
-        None => Vec::from_iter(quorum),
+        None => Vec::new(),
     };
     let layers =
         [highlights, cluster.timers(view, *time), cluster.losses(frame), cluster.messages(view, frame, overlay)];
@@ -311,19 +341,9 @@ fn copy_markers(props: &Props, cluster: &ClusterPicture) -> Option<Shape> {
 
 /// Announces the entry that has just been committed.
 fn commit_notice(props: &Props, cluster: &ClusterPicture) -> Option<Shape> {
-    let Props { view, recent, details, .. } = props;
+    let Props { view, recent, .. } = props;
     let (index, strength) = fading_commit(props)?;
-    // The logs next to the nodes have no indexes, so the caption names the value.
-    let entry = view
-        .nodes
-        .values()
-        .find_map(|node| node.entry(index).filter(|entry| view.decided.get(&index) == Some(&entry.term)));
-    let caption = match entry {
-        Some(entry) if details.entries => {
-            text::commit_notice(&view_model::long_label(entry.borrowed(), &props.view.names))
-        }
-        Some(_) | None => view.commit_caption(index),
-    };
+    let caption = view.commit_caption(index);
     cluster.commit_notice([&caption, &recent.support.text], &recent.support.nodes, strength)
 }
 

@@ -9,7 +9,7 @@ use super::model::{Pair, PairAction, Side};
 use super::view::{self, AboutProps, DivergenceProps, MenuProps, TitleProps};
 use super::{metrics, text};
 use crate::app::{App, Message};
-use crate::model::selection::{Sheet, Views};
+use crate::model::selection::Sheet;
 use crate::model::{Action, Run};
 use crate::parts::part::memoized;
 use crate::scene::motion::Micros;
@@ -96,15 +96,14 @@ impl App {
         let violated = run.cursor.view.violations.iter().map(|violation| violation.property.clone()).collect();
         let title =
             TitleProps { side, setup: pair.setup.clone(), inspected, violated, on_action: self.on_action.clone() };
-        let has_table = views == Views::Both;
         // Both pictures have one size, so the page measures one. The inspected side is always visible.
         let picture_ref = if inspected { self.picture_ref.clone() } else { NodeRef::default() };
         html! {
-            <div class={classes!("side", inspected.then_some("inspected"), has_table.then_some("with-table"))} role="group"
+            <div class={classes!("side", inspected.then_some("inspected"))} role="group"
                 aria-label={text::side_label(side, &pair.setup.titles[side.index()])} data-testid="side">
                 { memoized(title, view::title) }
                 if views.has_picture() { <div class="picture" ref={picture_ref}>{ self.render_picture(run, on_action) }</div> }
-                if has_table || !views.has_picture() { { self.render_table(run, on_action) } }
+                if !views.has_picture() { { self.render_table(run, on_action) } }
             </div>
         }
     }

@@ -129,7 +129,7 @@ impl App {
             "lesson" => lesson_target(&source)?,
             "challenge" => challenge_target(&source)?,
             "debugger" => Target::Run(debugged_run(&source, host)?),
-            _ => Target::Home { protocol: None, template: Some(cluster_scenario(host)?.into()) },
+            _ => Target::Home { protocol: None, servers: None, template: Some(cluster_scenario(host)?.into()) },
         };
         let effects = self.model.navigate(Route { target, lecture: false });
         self.perform(context, effects);

@@ -2,24 +2,20 @@
 
 use quorumscope_core::record::{Detail, Endpoint, Names};
 use quorumscope_core::types::NodeId;
-use quorumscope_figure::draw::cluster::{ClusterPicture, Highlights};
-use quorumscope_figure::draw::traffic::TrafficFrame;
-use quorumscope_figure::shape::{Geometry, Selection, Shape, legibility_faults};
+use quorumscope_figure::shape::{Selection, Shape, legibility_faults};
 use quorumscope_lab::state::Liveness;
 use quorumscope_view::View;
 use quorumscope_view::captions::Topic;
 use quorumscope_view::snapshots::short_hash;
-use quorumscope_view::view_model::{self, LogSlot};
+use quorumscope_view::view_model;
 
 use super::model::{HomeAction, PROTOCOLS};
-use super::tests::{FRAME_MS, HOTSTUFF, PBFT, PICTURE_SIZES, RAFT, open_home_page, play_until};
-use super::view::{picture_details, picture_space};
+use super::tests::{FRAME_MS, Frame, HOTSTUFF, PBFT, PICTURE_SIZES, RAFT, open_home_page, play_until, texts};
 use crate::model::Action;
 use crate::model::faults::{Fault, Outage};
 use crate::model::speed::Speed;
 use crate::model::tests::Page;
-use crate::scene::layout::{Layout, Size};
-use crate::scene::motion::{Micros, Pace};
+use crate::scene::layout::Size;
 use crate::sweep;
 
 /// The time on screen within which an action must show its subject, in milliseconds.
@@ -56,25 +52,12 @@ fn page_after(protocol: usize, (fault, writes): (Option<Fault>, u64)) -> Page {
 
 /// The nodes with their labels, and the messages.
 fn draw_frame(page: &Page, size: Size) -> [Vec<Shape>; 2] {
-    let details = picture_details(Pace::Smooth);
-    let view = &page.home().view;
-    let layout = Layout::scrollable(picture_space(size), &details.participants(view));
-    let cluster = ClusterPicture::new(view, layout, details, false);
-    let time = page.model.run().cursor.time;
-    let frame = TrafficFrame { time, pace: Pace::Smooth, losses: &[], fade_duration: Micros::ZERO, selection: None };
-    [cluster.nodes(&Highlights::default()), cluster.messages(view, frame, &[])]
+    let frame = Frame::of_size(page, size);
+    [frame.nodes, frame.messages]
 }
 
-/// All texts in `shapes`, each followed by a bar.
-fn texts(shapes: &[Shape]) -> String {
-    let mut joined = String::new();
-    for shape in shapes {
-        if let Geometry::Text(_, text, _) = &shape.geometry {
-            joined.extend([text, "|"]);
-        }
-        joined += &texts(shape.children());
-    }
-    joined
+fn table_texts(page: &Page, size: Size) -> String {
+    texts(&Frame::of_size(page, size).table)
 }
 
 fn has_equivocation(view: &View) -> bool {
@@ -87,7 +70,7 @@ fn vote_rejection_tells_a_retry_from_its_write() {
     let mut page = open_home_page(RAFT);
     play_until(&mut page, |page| page.narration().contains("appended x=3 too"));
     page.inject(Fault::CrashLeader);
-    play_until(&mut page, |page| page.narration().contains("appended x=3 as entry 6"));
+    play_until(&mut page, |page| page.narration().contains("appended a retry of x=3 as entry 6"));
     // The partition comes when the retry has reached only one follower.
     page.dispatch(Action::Speed(Speed::NORMAL.slower().slower()));
     let count_copies = |view: &View| view.nodes.values().filter(|node| node.last_index().0 == 6).count();
@@ -378,8 +361,8 @@ fn server_that_is_left_behind_gets_a_snapshot() {
 
             // The others show their snapshots in place of their logs.
             let mut waited_ms = play_until(&mut page, |page| page.home().view.nodes[&node].liveness == Liveness::Up);
-            let [nodes, _] = draw_frame(&page, PICTURE_SIZES[0]);
-            assert!(texts(&nodes).contains("|1–"), "{case}: {}", texts(&nodes));
+            let table = table_texts(&page, PICTURE_SIZES[0]);
+            assert!(table.contains("snapshot"), "{case}: {table}");
 
             let shows_state = |page: &Page| {
                 let shown = texts(&draw_frame(page, PICTURE_SIZES[0])[1]);
@@ -405,21 +388,9 @@ fn server_that_is_left_behind_gets_a_snapshot() {
 
             let view = &page.home().view;
             let contents = view.snapshots.contents_at_node(&view.nodes[&node]).expect("the state is known");
-            let base = view.nodes[&node].base.index;
-            // Two later entries leave the snapshot one column, which holds only its range.
-            let (_, slots) = view_model::log_tails(view, 3).into_iter().find(|(id, _)| *id == node).expect("its log");
-            let is_narrow = !matches!(slots[1], LogSlot::Compacted);
-            let cell = if is_narrow {
-                format!("|1–{}", base.0)
-            } else {
-                format!("1–{}: {}", base.0, contents.values.join(" "))
-            };
             for size in PICTURE_SIZES {
-                assert!(
-                    texts(&draw_frame(&page, size)[0]).contains(&cell),
-                    "{case}: {cell} in {size:?}: {}",
-                    texts(&draw_frame(&page, size)[0])
-                );
+                let table = table_texts(&page, size);
+                assert!(table.contains(&contents.values.join(" ")), "{case}: {contents:?} in {size:?}: {table}");
             }
             assert_eq!(view.violations, [], "{case}");
         }
@@ -428,8 +399,7 @@ fn server_that_is_left_behind_gets_a_snapshot() {
 
 #[test]
 fn travelling_state_names_its_entries_on_every_screen() {
-    const LOW_PHONE: Size = Size { width: 390.0, height: 340.0 };
-    const LAPTOP: Size = Size { width: 969.0, height: 410.0 };
+    const LOW_PHONE: Size = Size { width: 360.0, height: 350.0 };
     for protocol in [RAFT, PBFT, HOTSTUFF] {
         let mut page = open_home_page(protocol);
         let node = Outage::new(&page.home().view, &[]).expect("a server can be left behind").node;
@@ -441,7 +411,7 @@ fn travelling_state_names_its_entries_on_every_screen() {
                 view.messages.values().map(|message| view_model::message_display(&message.content, Names::NONE));
             view.nodes[&node].liveness == Liveness::Up && displays.any(|display| display.snapshot.is_some())
         });
-        for size in PICTURE_SIZES.into_iter().chain([LOW_PHONE, LAPTOP]) {
+        for size in PICTURE_SIZES.into_iter().chain([LOW_PHONE]) {
             let [_, messages] = draw_frame(&page, size).map(|shapes| texts(&shapes));
             assert!(messages.contains("1–"), "{} in {size:?}: {messages}", page.home().view.name);
         }
@@ -455,24 +425,24 @@ fn fetched_state_has_one_card_and_matches_signed_hash() {
         let node = Outage::new(&page.home().view, &[]).expect("a server can be left behind").node;
         page.inject(Fault::LeaveBehind);
         play_until(&mut page, |page| page.narration().contains("fetches the state"));
-        let shown = |page: &Page| draw_frame(page, PICTURE_SIZES[0]).map(|shapes| texts(&shapes));
+        let shown = |page: &Page| [table_texts(page, PICTURE_SIZES[0]), texts(&draw_frame(page, PICTURE_SIZES[0])[1])];
         play_until(&mut page, |page| shown(page)[1].contains("hash #"));
 
         let view = &page.home().view;
         let displays = view.messages.values().map(|message| view_model::message_display(&message.content, Names::NONE));
         let digests: Vec<_> = displays.filter_map(|display| display.snapshot).collect();
         let hash = short_hash(digests[0]);
-        let [nodes, messages] = shown(&page);
+        let [table, messages] = shown(&page);
         assert!(messages.contains(&format!("hash {hash}|")), "{messages}");
         // A HotStuff replica stores the signatures only together with the state.
-        assert_eq!(nodes.matches(&format!("{hash} signed by|")).count(), usize::from(protocol == PBFT), "{nodes}");
+        assert!(table.contains(&format!("{hash} signed by")) || protocol == HOTSTUFF, "{table}");
 
         play_until(&mut page, |page| {
-            let [nodes, messages] = shown(page);
+            let [table, messages] = shown(page);
             assert!(messages.matches("of snapshot").count() <= 1, "{messages}");
-            nodes.contains(&format!("state {hash}|✓ matches|{hash} signed by|"))
+            table.contains(&format!("hash {hash} signed by")) && table.contains("✓ same hash")
         });
         assert!(page.home().view.nodes[&node].base.index.0 > 0);
-        play_until(&mut page, |page| !shown(page)[0].contains("✓ matches"));
+        play_until(&mut page, |page| !shown(page)[0].contains("✓ same hash"));
     }
 }

@@ -3,18 +3,13 @@
 use yew::prelude::*;
 
 use super::model::Home;
+use super::text;
 use super::view::{self, ControlsProps};
 use crate::app::App;
-use crate::narration::model::Narration;
-use crate::narration::view::rule_button;
 use crate::parts::part::memoized;
 use crate::text::regions;
 use crate::timeline::view::TimelineBar;
-use crate::{help, js, narration};
-
-/// The windows in which `home.css` has no column for the list of episodes: a phone, upright or on its side.
-const PHONE_LAYOUTS: &str =
-    "(max-width: 900px) and (max-aspect-ratio: 1), (max-height: 520px) and (min-aspect-ratio: 1)";
+use crate::{help, narration};
 
 impl App {
     /// Renders the first screen.
@@ -27,50 +22,42 @@ impl App {
         let is_starting = if has_run { !is_measured } else { model.player().is_computing() };
         let is_slowed = model.player().playback.speed.factor().is_some_and(|factor| factor < 1.0);
         let is_playing = model.player().playback.playing;
+        let is_lecture = model.preferences.lecture;
+        let space = view::picture_space(self.picture_size, is_lecture);
+        let controls = ControlsProps {
+            view: home.view.clone(),
+            faults: home.player.fault_buttons(&home.view),
+            is_resizable: home.is_resizable(),
+            on_action: self.on_action.clone(),
+        };
         let class = classes!("app", "at-home", is_starting.then_some("starting"), is_playing.then_some("playing"));
         html! {
             <div key="home" {class}>
-                <div class="top">
-                    <shell-header page="home" link="run" offers="save-trace embed" note={model.player().note.clone()} />
+                <div class="top" inert={model.is_blank}>
+                    <shell-header page="home" link="run" offers="save-trace embed" note={model.player().note.clone()}
+                        lecture={is_lecture.to_string()} blank={model.is_blank.to_string()} />
                     if let Some(container) = &self.legend_container { { create_portal(memoized((), |()| help::view::symbol_legend()), container.clone()) } }
                 </div>
                 if has_run {
-                    <main ref={self.stage_ref.clone()} class={classes!("home", model.preferences.lecture.then_some("projected"))} data-testid="home">
+                    <main ref={self.stage_ref.clone()} class={classes!("home", is_lecture.then_some("projected"), (home.has_acted || is_lecture).then_some("wide"))}
+                        inert={model.is_blank} data-testid="home">
                         { memoized((home.view.clone(), is_slowed), view::render_headline) }
-                        <div class="picture" ref={self.picture_ref.clone()}>if is_measured { { view::render_picture(home, model.preferences.pace, self.picture_size, &self.on_home) } }</div>
+                        { memoized(controls, view::render_controls) }
+                        <div class="picture" ref={self.picture_ref.clone()}>if is_measured { { view::render_picture(home, model.preferences.pace, space, &self.on_home) } }</div>
                         { self.phase_strip() }
                         <div class="narration">{ self.narrated_caption(None) }</div>
                         { memoized(self.on_action.clone(), narration::view::step_buttons) }
+                        { self.note() }
                         { self.live_region() }
-                        { memoized(ControlsProps { view: home.view.clone(), committed: home.committed, on_action: self.on_action.clone() }, view::render_controls) }
                         { self.home_timeline(home) }
-                        { self.home_episodes() }
+                        <p data-testid="score">{ text::score_line(home.committed, home.view.violations.len()) }</p>
+                        { self.episode_popover() }
                         { memoized(home.view.protocol_name(), |protocol| view::render_links(*protocol)) }
                     </main>
                 }
                 { self.notice() }
+                if model.is_blank { { self.blank_overlay() } }
             </div>
-        }
-    }
-
-    /// The list of episodes. A phone has it in a drawer, with the link to the rule, for which its caption may lack space.
-    fn home_episodes(&self) -> Html {
-        let Narration { caption, episodes, .. } = &self.model.run().narration;
-        if !js::matches_media(PHONE_LAYOUTS) {
-            return html! {
-                <section class="what-happened" aria-label={narration::text::EPISODES}>
-                    if !episodes.is_empty() { <h2>{ narration::text::EPISODES }</h2>{ self.episode_list() } }
-                </section>
-            };
-        }
-        html! {
-            <details class="what-happened">
-                <summary>{ narration::text::EPISODES }</summary>
-                <div class="drawer">
-                    if episodes.is_empty() { <p>{ narration::text::NO_EPISODES }</p> } else { { self.episode_list() } }
-                    { rule_button(caption, &self.on_action) }
-                </div>
-            </details>
         }
     }
 

@@ -5,13 +5,15 @@ use std::path::Path;
 use quorumscope_core::record::Command;
 use quorumscope_core::types::NodeId;
 use quorumscope_figure::draw::cluster::{ClusterPicture, Highlights};
-use quorumscope_figure::draw::still_image;
-use quorumscope_figure::shape::{Shape, legibility_faults};
+use quorumscope_figure::draw::stage::Stage;
+use quorumscope_figure::draw::traffic::TrafficFrame;
+use quorumscope_figure::draw::{logs, still_image};
+use quorumscope_figure::shape::{Bounds, Geometry, Shape, legibility_faults};
 use quorumscope_figure::{FrameOptions, Theme, stylesheet};
 use quorumscope_lab::scenario::Scenario;
 use quorumscope_view::View;
 use quorumscope_view::captions::Caption;
-use quorumscope_view::view_model::{self, LogSlot};
+use quorumscope_view::view_model;
 
 use super::model::{Home, HomeAction, MAX_AGE, PROTOCOLS};
 use super::view::{picture_details, picture_space};
@@ -21,7 +23,7 @@ use crate::model::selection::Sheet;
 use crate::model::speed::Speed;
 use crate::model::tests::Page;
 use crate::narration::model::NarrationAction;
-use crate::scene::layout::{Layout, Size};
+use crate::scene::layout::{Layout, Size, Space};
 use crate::scene::motion::{Micros, Pace};
 use crate::share::link;
 
@@ -34,9 +36,12 @@ const PAXOS: usize = 1;
 pub(super) const PBFT: usize = 2;
 pub(super) const HOTSTUFF: usize = 3;
 
-/// The picture's size in windows of 1440×900, 1280×720 and 390×844.
-pub(super) const PICTURE_SIZES: [Size; 3] =
-    [Size { width: 1022.0, height: 700.0 }, Size { width: 909.0, height: 520.0 }, Size { width: 390.0, height: 452.0 }];
+/// The picture's size after the first action, in windows of 1440×900, 1366×650 and 390×664.
+pub(super) const PICTURE_SIZES: [Size; 3] = [
+    Size { width: 1432.0, height: 655.0 },
+    Size { width: 1358.0, height: 409.0 },
+    Size { width: 390.0, height: 374.0 },
+];
 
 /// A page that shows the first screen with `PROTOCOLS[protocol]`.
 pub(super) fn open_home_page(protocol: usize) -> Page {
@@ -59,7 +64,7 @@ impl Page {
     }
 
     pub(super) fn inject(&mut self, fault: Fault) {
-        self.dispatch(Action::Home(HomeAction::Inject(fault)));
+        self.dispatch(Action::Fault(fault));
     }
 }
 
@@ -78,12 +83,69 @@ pub(super) fn play_until(page: &mut Page, is_done: impl Fn(&Page) -> bool) -> f6
     played_ms
 }
 
-fn draw_picture(page: &Page, size: Size) -> Vec<Shape> {
-    let details = picture_details(Pace::Smooth);
-    let view = &page.home().view;
-    let layout = Layout::scrollable(picture_space(size), &details.participants(view));
-    let cluster = ClusterPicture::new(view, layout, details, false);
-    [cluster.background(view, None), cluster.nodes(&Highlights::default())].concat()
+/// The first screen's picture. The table has its own coordinates.
+pub(super) struct Frame {
+    pub cluster: ClusterPicture,
+    pub background: Vec<Shape>,
+    pub nodes: Vec<Shape>,
+    pub messages: Vec<Shape>,
+    pub table: Vec<Shape>,
+    pub table_place: Bounds,
+    pub table_size: Size,
+    /// The space for the ring. Its layout is higher if it has to scroll.
+    pub ring_size: Size,
+}
+
+impl Frame {
+    pub(super) fn new(page: &Page, space: Space) -> Self {
+        let view = &page.home().view;
+        let run = page.model.run();
+        let step = &*run.narration.step;
+        let stage = Stage::new(view, space, picture_details(Pace::Smooth), false, step.focus.as_ref());
+        let (table_place, options) = stage.table.expect("every picture has space for the table");
+        let layout = Layout::scrollable(stage.ring, &stage.details.participants(view));
+        let cluster = ClusterPicture::new(view, layout, stage.details, false);
+        Self {
+            background: cluster.background(view, None),
+            nodes: cluster.nodes(&Highlights { named: step.named_nodes(), ..Highlights::default() }),
+            messages: cluster.messages(
+                view,
+                TrafficFrame { step: Some(step), ..TrafficFrame::at(run.cursor.time) },
+                &[],
+            ),
+            table: logs::draw(view, &options, None, None),
+            table_place,
+            ring_size: stage.ring.size,
+            table_size: options.space.size,
+            cluster,
+        }
+    }
+
+    pub(super) fn of_size(page: &Page, size: Size) -> Self {
+        Self::new(page, picture_space(size, false))
+    }
+
+    /// The texts that overlap or leave their part of the picture.
+    pub(super) fn faults(&self) -> Vec<String> {
+        let ring = [&self.background[..], &self.nodes].concat();
+        [
+            legibility_faults(&ring, self.cluster.layout.space.size, &[]),
+            legibility_faults(&self.table, self.table_size, &[]),
+        ]
+        .concat()
+    }
+}
+
+/// All texts in `shapes`, each followed by a bar.
+pub(super) fn texts(shapes: &[Shape]) -> String {
+    let mut joined = String::new();
+    for shape in shapes {
+        if let Geometry::Text(_, text, _) = &shape.geometry {
+            joined.extend([text, "|"]);
+        }
+        joined += &texts(shape.children());
+    }
+    joined
 }
 
 #[test]
@@ -107,26 +169,12 @@ fn every_protocol_commits_through_each_fault() {
             play_until(&mut page, |page| page.home().committed > committed_before);
             play_until(&mut page, |page| page.home().committed > committed_before + 1);
             for size in PICTURE_SIZES {
-                let shapes = draw_picture(&page, size);
-                let view = &page.home().view;
-                let case = format!("{} after {fault:?} in {size:?}", view.name);
-                assert_eq!(legibility_faults(&shapes, size, &[]), [""; 0], "{case}");
-                assert_eq!(count_logs(&shapes), view.nodes.len(), "{case}");
+                let case = format!("{} after {fault:?} in {size:?}", page.home().view.name);
+                assert_eq!(Frame::of_size(&page, size).faults(), [""; 0], "{case}");
             }
         }
         assert_eq!(page.home().view.violations, []);
     }
-}
-
-fn count_logs(shapes: &[Shape]) -> usize {
-    let mut total = 0;
-    for shape in shapes {
-        if shape.interaction.as_ref().is_some_and(|hooks| hooks.class == "log-tail") {
-            total += 1;
-        }
-        total += count_logs(shape.children());
-    }
-    total
 }
 
 #[test]
@@ -284,6 +332,8 @@ fn link_and_laboratory_continue_the_run() {
         let link = link::make_share_fragment(&page.model, false).expect("the run has a scenario");
         let mut recipient = Page::with_first_scenario();
         recipient.navigate(&link);
+        assert!(*recipient.home().view == *view && !recipient.model.player().playback.playing, "{}", view.name);
+        recipient.navigate("#laboratory");
         page.navigate("#laboratory");
         for mut laboratory in [page, recipient] {
             assert!(*laboratory.model.run().cursor.view == *view, "{}", view.name);
@@ -354,9 +404,11 @@ fn clients_take_turns_until_each_has_finished() {
 fn opening_logs_hold_a_write_of_each_client() {
     for protocol in 0..PROTOCOLS.len() {
         let page = open_home_page(protocol);
-        for (node, slots) in view_model::log_tails(&page.home().view, 3) {
-            let labels: Vec<_> = slots.iter().filter_map(LogSlot::value).map(|value| value.label.as_str()).collect();
-            assert!(labels.ends_with(&["x=1", "y=2"]), "{} {node}: {labels:?}", page.home().view.name);
+        let view = &page.home().view;
+        let table = texts(&Frame::of_size(&page, PICTURE_SIZES[1]).table);
+        // HotStuff's table shows the newest blocks, and a write takes four.
+        for value in ["x=1|", "y=2|"].into_iter().skip(usize::from(protocol == HOTSTUFF)) {
+            assert_eq!(table.matches(value).count(), view.nodes.len(), "{}: {table}", view.name);
         }
     }
 }
@@ -364,19 +416,15 @@ fn opening_logs_hold_a_write_of_each_client() {
 /// The pictures that `index.html` shows while the module loads: the container query that selects each, and its size.
 ///
 /// The layout depends on the shape of the window, so each covers a range of shapes. The last match wins.
-const STILLS: [(&str, f64, f64); 12] = [
-    ("(width > 0)", 820.0, 776.0),
-    ("(aspect-ratio > 1.2)", 724.0, 544.0),
-    ("(aspect-ratio > 1.45)", 1022.0, 645.0),
-    ("(aspect-ratio > 1.7)", 1400.0, 736.0),
-    ("(height < 500px)", 640.0, 440.0),
-    ("(height < 500px) and (aspect-ratio > 1.7)", 909.0, 480.0),
-    ("(aspect-ratio > 2.15)", 970.0, 412.0),
-    ("(height < 300px)", 544.0, 226.0),
-    ("(width < 500px)", 412.0, 480.0),
-    ("(width < 500px) and (height < 445px)", 390.0, 404.0),
-    ("(width < 500px) and (height < 372px)", 390.0, 340.0),
-    ("(width < 375px) and (height < 372px)", 360.0, 340.0),
+const STILLS: [(&str, f64, f64); 8] = [
+    ("(width > 0)", 820.0, 820.0),
+    ("(aspect-ratio >= 1.3)", 766.0, 580.0),
+    ("(aspect-ratio > 1.5)", 1101.0, 655.0),
+    ("(aspect-ratio > 1.9)", 978.0, 484.0),
+    ("(aspect-ratio > 2.3)", 1044.0, 409.0),
+    ("(height < 300px)", 836.0, 238.0),
+    ("(width < 500px)", 390.0, 454.0),
+    ("(width < 500px) and (height < 400px)", 390.0, 344.0),
 ];
 
 /// `BLESS=1` redraws the pictures.
@@ -391,7 +439,8 @@ fn still_images_are_up_to_date() {
             "@container {query} {{ svg:nth-of-type(n) {{ display: none; }} svg:nth-of-type({number}) {{ display: block; }} }}\n"
         );
         let options = FrameOptions { width, height: Some(height), theme: Theme::Page, ..FrameOptions::default() };
-        let shapes = draw_picture(&page, Size { width, height });
+        let Frame { background, nodes, table, table_place, .. } = Frame::of_size(&page, Size { width, height });
+        let shapes = [background, nodes, vec![Shape::placed(table_place.from, 1.0, table)]].concat();
         pictures += &still_image(shapes, &options, "A Raft cluster of five servers, and two clients");
     }
     let html = format!("<style>{css}</style>\n{pictures}");

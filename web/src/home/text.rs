@@ -1,30 +1,24 @@
 //! The text of the first screen.
 
-use quorumscope_core::record::Role;
 use quorumscope_lab::protocols::ProtocolName;
-use quorumscope_lab::state::Liveness;
-use quorumscope_view::{View, view_model};
+use quorumscope_view::View;
 
 /// Hint for a device with a mouse.
 pub const CLICK_HINT: &str = "Click any server to crash or restart it.";
 /// Hint for a touch screen.
 pub const TAP_HINT: &str = "Tap any server to crash or restart it.";
-/// Button that partitions the network.
-pub const CUT: &str = "Cut the network";
-/// Button that ends the partition.
-pub const HEAL: &str = "Heal the network";
-/// Button that restarts all stopped nodes.
-pub const RESTART: &str = "Restart all";
-/// Button that crashes a node until it needs a snapshot.
-pub const LEAVE_BEHIND: &str = "Leave a server behind";
 /// Button that starts a new run without faults.
 pub const START_OVER: &str = "Start over";
+/// Its short form.
+pub const RESET: &str = "Reset";
 /// Notice that an old run has been replaced.
 pub const RUN_REPLACED: &str = "A new run has started, to free memory. Any faults remain.";
-/// Notice that a server will turn Byzantine after the repairs.
-pub const LIE_PENDING: &str = "The lie begins once the cluster has recovered.";
 /// Accessible name of the protocol buttons.
 pub const PROTOCOL: &str = "Protocol";
+/// Accessible names of the buttons that change the number of servers.
+pub const FEWER_SERVERS: &str = "Fewer servers";
+/// See [`FEWER_SERVERS`].
+pub const MORE_SERVERS: &str = "More servers";
 /// Accessible name of the links.
 pub const NEXT_STEPS: &str = "Next steps";
 
@@ -46,36 +40,30 @@ pub fn links(protocol: ProtocolName) -> [(&'static str, &'static str, &'static s
 }
 
 /// The lines of the headline.
-pub fn headline(view: &View) -> [&'static str; 3] {
-    [if view.nodes.len() == 4 { "Four servers." } else { "Five servers." }, "One log.", "Try to break it."]
+pub fn headline(view: &View) -> [String; 3] {
+    const NUMERALS: [&str; 7] = ["Three", "Four", "Five", "Six", "Seven", "Eight", "Nine"];
+    let count = view.nodes.len();
+    let servers = match count.checked_sub(3).and_then(|index| NUMERALS.get(index)) {
+        Some(numeral) => format!("{numeral} servers."),
+        None => format!("{}.", server_count(count)),
+    };
+    [servers, "One log.".into(), "Try to break it.".into()]
+}
+
+/// The number of servers.
+pub fn server_count(count: usize) -> String {
+    format!("{count} server{}", if count == 1 { "" } else { "s" })
+}
+
+/// The error for a link with another number of servers than `counts`.
+pub fn invalid_server_count(counts: &core::ops::RangeInclusive<usize>) -> String {
+    format!("The link's number of servers must be from {} to {}.", counts.start(), counts.end())
 }
 
 /// Says what the picture is.
 pub fn subtitle(view: &View, is_slowed: bool) -> String {
     let pace = if is_slowed { " in slow motion" } else { "" };
     format!("This is a real {} cluster, running{pace} in your browser.", view.presentation().title)
-}
-
-/// The protocol's word for its leader.
-fn leader_title(view: &View) -> &'static str {
-    view_model::role_display(view.protocol_name(), Liveness::Up, Role::Leader).text
-}
-
-/// The main button.
-pub fn crash_leader_label(view: &View) -> String {
-    format!("Crash the {}", leader_title(view))
-}
-
-/// The button that makes one more node Byzantine.
-pub fn lie_label(view: &View) -> String {
-    if view.nodes.values().any(|node| node.is_byzantine) {
-        return "Make a second server lie".into();
-    }
-    if view.presentation().rotates_leaders {
-        "Make a server lie".into()
-    } else {
-        format!("Make the {} lie", leader_title(view))
-    }
 }
 
 /// The counts of acknowledged writes and of failed safety checks.

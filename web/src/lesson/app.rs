@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use quorumscope_figure::Panel;
+use quorumscope_figure::draw::logs::TableOptions;
 use quorumscope_figure::lessons::{File, Lesson, PageDisplay, Panels};
 use quorumscope_lab::scenario::Scenario;
 use yew::prelude::*;
@@ -84,7 +85,7 @@ impl App {
             return memoized((view, size, weakened, model.player().compared()), board::view::fitted_board);
         }
         html! {
-            <log_table::view::LogTable {view} time={model.run().cursor.time} pace={model.preferences.pace} width={size.width} height={Some(size.height)}
+            <log_table::view::LogTable {view} time={model.run().cursor.time} pace={model.preferences.pace} options={TableOptions::logs(size)}
                 selection={model.player().selection} compared={model.player().compared()} on_action={self.on_action.clone()} />
         }
     }
@@ -133,7 +134,7 @@ impl App {
                             if !state.listing { { self.notice() } }
                         </div>
                     </div>
-                    if panels == Panels::Both { { self.lesson_table(display, viewport.table_size(display, &model.run().cursor.view, self.stage_width)) } }
+                    if panels == Panels::Both && display.details.table.is_none() { { self.lesson_table(display, viewport.table_size(display, &model.run().cursor.view, self.stage_width)) } }
                 </main>
                 if !state.listing { { self.side_panel() } }
                 <footer class={classes!("time", shows_timeline.then_some("shown"))} {inert} aria-label={regions::TIMELINE}>{ self.timeline() }</footer>

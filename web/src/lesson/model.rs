@@ -235,7 +235,7 @@ impl LessonScreen {
         player.views = match slide.show.picture {
             Panel::Lanes => Views::Lanes,
             Panel::Round => Views::Round,
-            Panel::Cluster | Panel::Logs | Panel::Board | Panel::Timers => Views::Ring,
+            Panel::Cluster | Panel::Ring | Panel::Logs | Panel::Board | Panel::Timers => Views::Ring,
         };
         player.sheet = None;
         // The debugger would give away the answer.

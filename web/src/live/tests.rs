@@ -175,7 +175,7 @@ impl LiveFixture {
         self.dispatch(Action::ToggleDemoClient);
         self.play_ms(4_000);
         let node = Outage::new(&self.model.run().cursor.view, &[]).expect("a server can be left behind").node;
-        self.dispatch(Action::LiveFault(Fault::LeaveBehind));
+        self.dispatch(Action::Fault(Fault::LeaveBehind));
         self.expect_headlines(&[&format!("{node} crashed")], 1_000);
         node
     }
@@ -376,7 +376,7 @@ fn one_action_leaves_a_server_behind() {
             let mut live = LiveFixture::after_first_election(protocol, TEACHING_CLUSTER);
             live.dispatch(Action::ToggleDemoClient);
             if let Some(fault) = fault {
-                live.dispatch(Action::LiveFault(fault));
+                live.dispatch(Action::Fault(fault));
             }
             for value in 0..writes {
                 live.execute(&write_command(value));
@@ -385,7 +385,7 @@ fn one_action_leaves_a_server_behind() {
             live.play_ms(4_000);
 
             live.periods.clear();
-            live.dispatch(Action::LiveFault(Fault::LeaveBehind));
+            live.dispatch(Action::Fault(Fault::LeaveBehind));
             live.play_ms(MAX_WAIT_MS);
             let transfer = live.expect_readable(|kind| matches!(kind, PeriodKind::Snapshot(_)));
             assert!(transfer.messages.contains(&MessageKind::Snapshot), "{protocol} after {fault:?}: {transfer:?}");
@@ -451,11 +451,11 @@ fn caption_names_each_subject_after_one_action() {
     ] {
         let mut live = LiveFixture::after_first_election(protocol, TEACHING_CLUSTER);
         live.expect_headlines(&[proposal, "committed"], 15_000);
-        live.dispatch(Action::LiveFault(Fault::LeaveBehind));
+        live.dispatch(Action::Fault(Fault::LeaveBehind));
         live.expect_headlines(&["crashed", transfer, "installed"], 60_000);
-        live.dispatch(Action::LiveFault(Fault::TogglePartition));
+        live.dispatch(Action::Fault(Fault::TogglePartition));
         live.expect_headlines(&["The network cut", new_leader], 15_000);
-        live.dispatch(Action::LiveFault(Fault::ReplaceLeader));
+        live.dispatch(Action::Fault(Fault::ReplaceLeader));
         live.expect_headlines(&["crashed", new_leader], 15_000);
     }
 }
@@ -468,7 +468,7 @@ fn one_action_starts_an_election_or_a_partition() {
         live.dispatch(Action::ToggleDemoClient);
         for fault in [Fault::ReplaceLeader, Fault::ReplaceLeader, Fault::TogglePartition, Fault::ReplaceLeader] {
             live.periods.clear();
-            live.dispatch(Action::LiveFault(fault));
+            live.dispatch(Action::Fault(fault));
             live.play_ms(12_000);
             assert_eq!(live.model.run().cursor.view.cut.is_empty(), fault != Fault::TogglePartition);
             if fault == Fault::ReplaceLeader {

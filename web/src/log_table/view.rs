@@ -1,7 +1,8 @@
 //! Shows the logs, and scrolls them by wheel, drag, keyboard and scroll bar. `quorumscope_figure::draw::logs` draws them.
 
 use quorumscope_core::types::LogIndex;
-use quorumscope_figure::draw::logs;
+use quorumscope_figure::draw::logs::{self, TableOptions};
+use quorumscope_figure::shape::Bounds;
 use quorumscope_view::View;
 use quorumscope_view::step::Compared;
 use web_sys::HtmlElement;
@@ -10,7 +11,7 @@ use yew::prelude::*;
 use crate::js;
 use crate::model::Action;
 use crate::model::selection::Selection;
-use crate::parts::canvas::{canvas, memoized_canvas};
+use crate::parts::canvas::{canvas, memoized_canvas, px};
 use crate::parts::part::memoized;
 use crate::scene::layout::Size;
 use crate::scene::motion::{Micros, Pace};
@@ -36,22 +37,17 @@ pub struct Props {
     pub time: Micros,
     /// Whether animations are smooth or move in steps.
     pub pace: Pace,
-    /// The width in unscaled pixels, which determines the number of columns.
-    pub width: f64,
-    /// The height to fill in unscaled pixels, if the table is not to have its smallest height.
-    pub height: Option<f64>,
+    /// The size in unscaled pixels, and the contents.
+    pub options: TableOptions,
+    /// The table's place in the cluster's picture, if it is part of that.
+    #[prop_or_default]
+    pub place: Option<Bounds>,
     /// The current selection, if any.
     pub selection: Option<Selection>,
     /// The entries and votes that the debugger's selected rule reads.
     pub compared: Option<Compared>,
     /// Callback that dispatches actions to the model.
     pub on_action: Callback<Action>,
-}
-
-impl Props {
-    fn size(&self) -> Size {
-        Size { width: self.width, height: self.height.unwrap_or_else(|| logs::height(&self.view, self.width)) }
-    }
 }
 
 /// The logs of all nodes.
@@ -89,7 +85,7 @@ impl Component for LogTable {
 
     fn update(&mut self, context: &Context<Self>, input: ScrollInput) -> bool {
         let props = context.props();
-        let Some(range) = logs::scroll_range(&props.view, props.size()) else { return false };
+        let Some(range) = logs::scroll_range(&props.view, &props.options) else { return false };
         let steps = match input {
             ScrollInput::Wheel(pixels) => self.accumulate_scroll(pixels),
             ScrollInput::Pointer(event) => self.on_pointer(&event),
@@ -100,7 +96,7 @@ impl Component for LogTable {
                 return true;
             }
         };
-        self.last_visible_index = logs::scrolled(&props.view, props.size(), self.last_visible_index, steps);
+        self.last_visible_index = logs::scrolled(&props.view, &props.options, self.last_visible_index, steps);
         steps != 0
     }
 
@@ -111,6 +107,10 @@ impl Component for LogTable {
             self.last_visible_index =
                 compared.as_ref().and_then(|compared| compared.entries.first()).map(|entries| entries.first);
         }
+        // The entry that a new sentence is about must be visible.
+        if context.props().options.focus != old.options.focus {
+            self.last_visible_index = None;
+        }
         let nodes = &context.props().view.nodes;
         self.last_visible_index =
             self.last_visible_index.filter(|index| nodes.values().any(|node| node.last_index() > *index));
@@ -118,22 +118,22 @@ impl Component for LogTable {
     }
 
     fn view(&self, context: &Context<Self>) -> Html {
-        let Props { view, time, pace, selection, on_action, .. } = context.props();
+        let Props { view, time, pace, selection, on_action, options, place, .. } = context.props();
         let link = context.link();
-        let size = context.props().size();
+        let size = options.space.size;
         let rows = memoized(
-            (view.clone(), size, self.last_visible_index, *selection, on_action.clone()),
-            |(view, size, last_visible_index, selection, on_action)| {
-                memoized_canvas(logs::draw(view, *size, *last_visible_index, *selection), on_action)
+            (view.clone(), options.clone(), self.last_visible_index, *selection, on_action.clone()),
+            |(view, options, last_visible_index, selection, on_action)| {
+                memoized_canvas(logs::draw(view, options, *last_visible_index, *selection), on_action)
             },
         );
-        let mut overlay = logs::moving(view, size, self.last_visible_index, *time, *pace);
+        let mut overlay = logs::moving(view, options, self.last_visible_index, *time, *pace);
         if let Some(compared) = &context.props().compared {
-            overlay.append(&mut logs::compared_frames(view, size, self.last_visible_index, compared));
+            overlay.append(&mut logs::compared_frames(view, options, self.last_visible_index, compared));
         }
         let overlay_layer = canvas(&overlay, &Callback::noop());
 
-        let range = logs::scroll_range(view, size);
+        let range = logs::scroll_range(view, options);
         // Yew may run `update` after the event has been dispatched, so the listeners themselves prevent its default.
         let panel = self.panel.clone();
         let scroll_bar = self.scroll_bar.clone();
@@ -144,12 +144,23 @@ impl Component for LogTable {
             onkeydown = Some(link.batch_callback(move |event| on_key(&event, &scroll_bar)));
         }
         let on_pointer = link.callback(ScrollInput::Pointer);
+        let style = place.map(|Bounds { from, to }| {
+            format!(
+                "left:{}px;top:{}px;width:{}px;height:{}px",
+                px(from.x),
+                px(from.y),
+                px(to.x - from.x),
+                px(to.y - from.y)
+            )
+        });
+        let hides_rows = place.is_some_and(|place| size.height > place.to.y - place.from.y + f64::from(ROUNDING_SLACK));
+        let tabindex = if hides_rows { Some("0") } else { range.is_some().then_some("-1") };
         html! {
-            <div ref={&self.panel} class="log" role="group" aria-label={regions::LOG} data-testid="log" tabindex={range.is_some().then_some("-1")}
+            <div ref={&self.panel} class={classes!("log", place.is_some().then_some("placed"))} {style} role="group" aria-label={regions::LOG} data-testid="log" {tabindex}
                 {onwheel} {onkeydown}>
                 <svg viewBox={view_box(size)} role="group" onpointerdown={&on_pointer} onpointermove={&on_pointer}>{ rows }{ overlay_layer }</svg>
                 if let Some(range) = range {
-                    <input ref={&self.scroll_bar} type="range" class="log-scroll" aria-label={regions::LOG_SCROLL} data-arrows=""
+                    <input ref={&self.scroll_bar} type="range" class={classes!("log-scroll", (!options.parts.progress).then_some("on-focus"))} aria-label={regions::LOG_SCROLL} data-arrows=""
                         min={range.start().to_string()} max={range.end().to_string()} oninput={link.callback(ScrollInput::Bar)}
                         value={self.last_visible_index.map_or(*range.end(), |index| index.0).to_string()} />
                 }

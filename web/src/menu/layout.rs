@@ -195,7 +195,7 @@ mod tests {
             let (first_group, second_group): (Vec<_>, Vec<_>) = (1..=nodes).map(NodeId).partition(|node| node.0 <= first_side);
             let groups = [first_group, second_group].into_iter().filter(|side| !side.is_empty()).collect();
             let participants = Participants { groups, clients: vec![ClientId(1)], label_lines: 1, ..Participants::default() };
-            let space = Space { size: Size { width, height }, reserved: (0.0, 0.0), font_size: 12.0 };
+            let space = Space { font_size: 12.0, ..Size { width, height }.into() };
             let layout = Layout::scrollable(space, &participants);
             let visible = Bounds::new(Point::new(0.0, scrolled * (layout.space.size.height - height)), width, height);
             let node = NodeId(index % nodes + 1);

@@ -51,8 +51,8 @@ pub enum Action {
     ToEnd,
     /// Stop or start the writes of a teaching cluster's demo client.
     ToggleDemoClient,
-    /// Inject a fault into a teaching cluster.
-    LiveFault(super::faults::Fault),
+    /// Inject or repair a fault: at the cursor, or in the present of a teaching cluster.
+    Fault(super::faults::Fault),
     /// Play continuously at this speed.
     Speed(Speed),
     /// Zoom or pan the timeline or the lanes.

@@ -15,6 +15,7 @@ use super::{Effect, Notice, Origin, Player};
 use crate::attacks;
 use crate::debugger::model::Debugger;
 use crate::document::Document;
+use crate::fault_buttons::model::FaultProgress;
 use crate::menu::model::MenuPage;
 use crate::scenarios::{self, papers};
 use crate::scene::motion::Micros;
@@ -41,6 +42,8 @@ pub(crate) struct UndoHistory {
     redo: Vec<UndoState>,
     /// The state before a command that the source has not confirmed yet.
     pub(crate) unconfirmed: Option<UndoState>,
+    /// Whether that command completes the last edit, so that one undo removes both.
+    pub(crate) extends_last_edit: bool,
 }
 
 impl UndoHistory {
@@ -55,7 +58,8 @@ impl UndoHistory {
 
     /// Records the command in flight as an edit.
     pub(super) fn confirm_command(&mut self) {
-        if let Some(before) = self.unconfirmed.take() {
+        let is_own_edit = !core::mem::take(&mut self.extends_last_edit);
+        if let Some(before) = self.unconfirmed.take().filter(|_| is_own_edit) {
             self.push(before);
         }
     }
@@ -233,6 +237,7 @@ impl Player {
             return self.undo_or_redo_both(is_undo);
         }
         let Some(state) = self.history.undo_or_redo(is_undo, self.undo_state()) else { return Vec::new() };
+        self.faults = FaultProgress::default();
         if state.scenario.name() == self.run().scenario.name() {
             self.notice = None;
         } else {
@@ -278,6 +283,7 @@ impl Player {
     /// Resets the selection, the tool, the notices and all typed input before this scenario opens.
     fn reset_controls_for(&mut self, scenario: &Document) {
         self.end_pair();
+        self.faults = FaultProgress::default();
         self.run_mut().manual_crashes.clear();
         self.playback.speed = scenario.speed();
         self.playback.playing = false;

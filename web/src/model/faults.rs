@@ -1,20 +1,18 @@
-//! The faults that one button injects, on the first screen and in a live teaching cluster.
+//! The faults that one button injects, in a simulated run and in a live teaching cluster.
 //!
 //! Most are a list of commands. Leaving a server behind takes time, so an [`Outage`] decides when the server returns.
 
 use quorumscope_core::quorum::ByzantineQuorum;
 use quorumscope_core::record::{Command, Endpoint};
 use quorumscope_core::replica::transfer::PIN_INTERVALS;
-use quorumscope_core::types::{LogIndex, NodeId};
+use quorumscope_core::types::{LogIndex, NodeId, Time};
 use quorumscope_lab::adversary::Attack;
+use quorumscope_lab::scenario::{Selector, Step, StepCommand};
 use quorumscope_lab::state::Liveness;
 use quorumscope_view::View;
 use quorumscope_view::timeline::{Mark, MarkKind};
 
 use crate::scene::ring;
-
-/// The most Byzantine nodes: one more than four nodes tolerate.
-const MAX_BYZANTINE: usize = 2;
 
 /// For how many checkpoints a Byzantine protocol keeps its batches for replicas that lag, unless it has served a state
 /// transfer.
@@ -126,7 +124,7 @@ impl Outage {
 fn node_to_leave_behind(view: &View) -> Option<NodeId> {
     let voters = view.members().voters;
     let too_few_voters = if view.is_bft() { voters.len() < 4 } else { voters.len() < 3 };
-    if too_few_voters || byzantine_nodes(view).len() >= MAX_BYZANTINE {
+    if too_few_voters || (view.is_bft() && byzantine_nodes(view).len() >= quorum_overlap(view)) {
         return None;
     }
     let can_be_left = |id: &NodeId| {
@@ -179,6 +177,26 @@ pub fn repairs(view: &View) -> Vec<Command> {
     commands
 }
 
+/// The [`repairs`] as steps of a scenario.
+pub fn repair_steps(view: &View, at: Time) -> Vec<Step> {
+    let step = |command| match command {
+        Command::Restart(node) => StepCommand::Restart(vec![Selector::Node(node)]),
+        Command::Resume(node) => StepCommand::Resume(vec![Selector::Node(node)]),
+        _ => StepCommand::Heal,
+    };
+    repairs(view).into_iter().map(|command| Step::new(at, step(command))).collect()
+}
+
+/// The number of voters that a Byzantine quorum can do without.
+pub fn dispensable_count(view: &View) -> usize {
+    view.voters.len().saturating_sub(ByzantineQuorum::new(&view.voters, false).needed() as usize)
+}
+
+/// The number of voters that any two Byzantine quorums share. That many liars can break agreement.
+fn quorum_overlap(view: &View) -> usize {
+    view.voters.len().saturating_sub(2 * dispensable_count(view))
+}
+
 fn with_repairs(view: &View, fault: Command) -> Vec<Command> {
     let mut commands = repairs(view);
     commands.push(fault);
@@ -197,7 +215,7 @@ fn byzantine_nodes(view: &View) -> Vec<NodeId> {
 
 fn add_byzantine_command(view: &View) -> Option<Command> {
     let mut nodes = byzantine_nodes(view);
-    if !view.is_bft() || nodes.len() >= MAX_BYZANTINE {
+    if !view.is_bft() || nodes.len() >= quorum_overlap(view) {
         return None;
     }
     let mut candidates = next_proposer(view).into_iter().chain(view.nodes.keys().copied());
@@ -217,13 +235,14 @@ fn next_proposer(view: &View) -> Option<NodeId> {
     ByzantineQuorum::new(&view.voters, false).primary_of(last_view.within_instance())
 }
 
-/// Lets `nodes` show the last honest node other requests than the rest, and falsify their replies.
+/// Lets `nodes` show the last honest nodes other requests than the rest, and falsify their replies.
 fn attack_command(view: &View, nodes: Vec<NodeId>) -> Option<Command> {
     if nodes.is_empty() {
         return None;
     }
-    let victim = view.nodes.keys().rfind(|node| !nodes.contains(node))?;
-    let against = vec![Endpoint::Node(*victim)];
+    // With enough liars, both the victims and the other honest nodes then have a quorum.
+    let victims = view.nodes.keys().rev().filter(|node| !nodes.contains(node)).take(dispensable_count(view).max(1));
+    let against = victims.copied().map(Endpoint::Node).collect();
     Some(Command::Byzantine {
         nodes,
         attacks: vec![Attack::Equivocate.name().into(), Attack::FalseReply.name().into()],

@@ -14,6 +14,7 @@ use crate::debugger::model::{StepAccess, StepAction};
 use crate::document::Document;
 use crate::editor::model::Editor;
 use crate::live::model::LiveState;
+use crate::narration::steps::Mode;
 use crate::notice;
 use crate::rules::model::SearchState;
 use crate::scenarios::{self, papers};
@@ -53,17 +54,11 @@ impl Laboratory {
         self.pin().is_some() && self.player.pair().is_none()
     }
 
-    /// Whether a board or a log fits below the ring. A counterexample has its logs next to the nodes instead.
-    #[must_use]
-    pub fn fits_two_views(&self, preferences: &Preferences) -> bool {
-        !self.shows_counterexample() && self.player.fits_two_views(preferences)
-    }
-
-    /// The views that the stage shows. If only one fits, a paper's logs take precedence over the cluster.
+    /// The views that the stage shows. In a small window, a paper's logs take the whole stage.
     pub(crate) fn shown_views(&self, preferences: &Preferences) -> Views {
+        let views = self.player.shown_views();
         let is_about_logs = self.paper_run().is_some() && self.player.board_kind().is_none();
-        let single_view = if is_about_logs { Views::Log } else { Views::Ring };
-        self.player.shown_views(self.fits_two_views(preferences), single_view)
+        if views == Views::Both && is_about_logs && !preferences.fits_two_views { Views::Log } else { views }
     }
 
     /// The first suggestion, while the run is still paused at its opening moment.
@@ -92,7 +87,15 @@ impl Laboratory {
         match action {
             Action::Frame(elapsed_ms) => return self.play_frame(elapsed_ms, preferences),
             Action::ToggleDemoClient => self.toggle_demo_client(),
-            Action::LiveFault(fault) => return self.inject_live_fault(fault),
+            Action::Fault(fault) if is_live => return self.inject_live_fault(fault),
+            Action::Fault(fault) => {
+                // A speed that the user has chosen stays.
+                let playback = &self.player.playback;
+                if playback.mode == Mode::Continuous && playback.speed == self.player.run().scenario.speed() {
+                    self.player.set_step_mode(Mode::Autoplay);
+                }
+                return self.player.inject_fault(fault);
+            }
             Action::ToEnd if is_live => self.return_to_present(),
             Action::Search(action) => return self.on_search_action(action),
             Action::Edit(action) => self.on_edit_action(action, preferences),
@@ -129,6 +132,12 @@ impl Laboratory {
         if self.player.playback.following {
             return self.follow_stream(elapsed_ms, preferences);
         }
+        if self.player.is_awaiting_records() {
+            return Vec::new();
+        }
+        if let Some(effects) = self.player.play_fault_frame(frame_ms) {
+            return effects;
+        }
         if self.player.plays_by_steps() {
             let Some(destination) = self.player.step_destination(frame_ms) else { return Vec::new() };
             let time = self.pause_at_stage(destination.time);
@@ -144,7 +153,7 @@ impl Laboratory {
     /// Offers to undo the user's command at `at` if it replaces events that the timeline shows.
     fn notify_replaced_future(&mut self, at: Time) {
         let has_future = self.player.run().cursor.marks.marks.iter().any(|mark| mark.at > at);
-        if self.player.history.unconfirmed.is_some() && has_future {
+        if self.player.history.unconfirmed.is_some() && has_future && !self.player.plays_by_steps() {
             self.player.notice =
                 Some(Notice { text: notice::text::FUTURE_REPLACED.into(), is_error: false, offers_undo: true });
         }

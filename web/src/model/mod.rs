@@ -72,13 +72,13 @@ pub enum Screen {
 pub struct Preferences {
     /// Whether animations are smooth or move in steps.
     pub pace: Pace,
-    /// Whether lecture mode is on, which enlarges the page and shows one view at a time.
+    /// Whether lecture mode is on, which enlarges the page.
     pub lecture: bool,
     /// Whether the page presents a class. Following a link then does not end lecture mode.
     pub has_class: bool,
     /// Whether the side panel leaves enough space for the cluster. If not, selecting a node does not open it.
     pub is_wide: bool,
-    /// Whether two views fit on the stage.
+    /// Whether a table fits below the lanes.
     pub fits_two_views: bool,
     /// Whether the page is embedded in another site. The reader then cannot leave its content.
     pub is_embedded: bool,
@@ -191,7 +191,9 @@ impl Model {
     #[must_use]
     pub fn offers_suggestion(&self) -> bool {
         // An audience cannot follow a suggestion, and the user would spoil a demonstration by following one.
-        self.run().narration.caption.is_idle && !self.preferences.lecture && !self.laboratory.is_leaving_server_behind()
+        let is_demonstrating =
+            self.laboratory.is_leaving_server_behind() || self.player().faults.is_leaving_server_behind();
+        self.run().narration.caption.is_idle && !self.preferences.lecture && !is_demonstrating
     }
 
     /// Applies one action and returns its effects.
@@ -288,11 +290,8 @@ impl Model {
         self.close_unavailable_panel();
         let views = self.shown_views();
         self.player_mut().sync_with_cursor(previous_time, views);
-        let held_subject = if self.is_laboratory() {
-            self.laboratory.held_subject()
-        } else {
-            self.home().and_then(Home::held_subject)
-        };
+        let is_live = self.is_laboratory() && self.run().is_live();
+        let held_subject = if is_live { self.laboratory.held_subject() } else { self.player().held_subject() };
         self.player_mut().update_narration(held_subject);
         effects
     }

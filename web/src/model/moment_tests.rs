@@ -249,12 +249,11 @@ fn single_decree_paxos_timeline_is_leaderless() {
 }
 
 #[test]
-fn lecture_mode_keeps_hotstuff_chain_visible() {
-    for (id, shown) in [("hotstuff-chain", Views::Both), ("paxos-single-decree", Views::Ring)] {
+fn small_window_and_lecture_mode_keep_the_table() {
+    for id in ["hotstuff-chain", "log-replication"] {
         let mut model = open_at_300_ms(id).model;
         model.preferences.fits_two_views = false;
-        assert_eq!(model.shown_views(), Views::Ring, "{id}");
         model.update(Action::Lecture(true));
-        assert_eq!(model.shown_views(), shown, "{id}");
+        assert_eq!(model.shown_views(), Views::Both, "{id}");
     }
 }

@@ -41,13 +41,22 @@ impl Model {
     /// page do. In a class, only the presenter ends it.
     fn ends_lecture(&self, target: &Target) -> bool {
         let continues_home = matches!(target, Target::Laboratory) && self.home().is_some();
-        let names_run = matches!(target, Target::Laboratory | Target::Return | Target::Run(_) | Target::Lesson(..));
+        let names_run = matches!(
+            target,
+            Target::Laboratory | Target::Return | Target::Run(_) | Target::HomeRun(_) | Target::Lesson(..)
+        );
         names_run && !continues_home && !self.preferences.has_class
     }
 
     fn show_target(&mut self, target: Target) -> Vec<Effect> {
         match target {
-            Target::Home { protocol, template } => self.show_home(protocol, template),
+            Target::Home { protocol, servers, template } => self.show_home(protocol, servers, template),
+            Target::HomeRun(link) => {
+                let mut home = Home::new(self.next_player(), None, self.preferences.pace);
+                let effects = home.open_link(link);
+                self.screen = Screen::Home(home);
+                effects
+            }
             Target::Laboratory if self.is_laboratory() => self.open_first_scenario(),
             Target::Laboratory => self.show_laboratory(),
             Target::Return => self.enter_laboratory().player.resume(),
@@ -151,12 +160,17 @@ impl Model {
         effects
     }
 
-    fn show_home(&mut self, protocol: Option<ProtocolName>, template: Option<Document>) -> Vec<Effect> {
+    fn show_home(
+        &mut self,
+        protocol: Option<ProtocolName>,
+        servers: Option<usize>,
+        template: Option<Document>,
+    ) -> Vec<Effect> {
         if let Screen::Home(home) = &mut self.screen {
-            return home.switch_to(protocol.unwrap_or(Home::FIRST_PROTOCOL));
+            return home.switch_to(protocol.unwrap_or(Home::FIRST_PROTOCOL), servers);
         }
         let mut home = Home::new(self.next_player(), template, self.preferences.pace);
-        let effects = home.open(protocol, &self.laboratory.player, self.home_bookmark.take());
+        let effects = home.open(protocol, servers, &self.laboratory.player, self.home_bookmark.take());
         self.screen = Screen::Home(home);
         effects
     }

@@ -6,16 +6,16 @@
 //! All players share the source. The one that is shown has the engines, and passes them on in a [`Handover`].
 
 use quorumscope_core::types::Time;
-use quorumscope_lab::protocols::ProtocolName;
 use quorumscope_view::captions::Caption;
 use quorumscope_view::view_model;
 
 use super::edits::UndoHistory;
 use super::selection::{Selection, Sheet, Tool, Views};
-use super::{Action, Computing, Effect, Notice, Preferences, Run};
+use super::{Action, Computing, Effect, Notice, Run};
 use crate::compare::model::{Comparisons, Pair, Runs, Side};
 use crate::debugger::model::{Debugger, StepAccess};
 use crate::event_list::model::EventsPanel;
+use crate::fault_buttons::model::FaultProgress;
 use crate::menu::model::MenuPage;
 use crate::narration::steps::Mode;
 use crate::notice;
@@ -33,6 +33,7 @@ pub struct Player {
     /// The state of playback.
     pub playback: Playback,
     pub(crate) history: UndoHistory,
+    pub(crate) faults: FaultProgress,
     pub(crate) comparisons: Comparisons,
     /// The number of runs that the page has opened so far. Used as a key so that forms reset with each run.
     pub run_number: u32,
@@ -107,16 +108,9 @@ impl Player {
             .or_else(|| view_model::board_name(&self.pair()?.other.cursor.view))
     }
 
-    /// Whether a board or a log fits below the ring. HotStuff's single row of blocks also fits in lecture mode.
-    pub(crate) fn fits_two_views(&self, preferences: &Preferences) -> bool {
-        let is_one_chain = self.pair().is_none() && self.run().cursor.view.protocol_name() == ProtocolName::HotStuff;
-        preferences.fits_two_views || (preferences.lecture && is_one_chain)
-    }
-
-    /// The views that the stage shows. Unless `fits_two_views` is set, `single_view` replaces [`Views::Both`].
-    pub(crate) fn shown_views(&self, fits_two_views: bool, single_view: Views) -> Views {
-        let views = self.views.or_fallback(self.board_kind().is_some());
-        if views == Views::Both && !fits_two_views { single_view } else { views }
+    /// The views that the stage shows.
+    pub(crate) fn shown_views(&self) -> Views {
+        self.views.or_fallback(self.board_kind().is_some())
     }
 
     /// Shows a notice that reports an error.
@@ -182,7 +176,7 @@ impl Player {
             // These belong to another screen.
             Action::Frame(_)
             | Action::ToggleDemoClient
-            | Action::LiveFault(_)
+            | Action::Fault(_)
             | Action::Search(_)
             | Action::Edit(_)
             | Action::RunAgain
@@ -210,6 +204,7 @@ impl Player {
 
     /// Updates everything that depends on the cursor, which has moved from `previous_time`.
     pub(super) fn sync_with_cursor(&mut self, previous_time: Micros, views: Views) {
+        self.sync_faults();
         self.sync_event_list();
         self.sync_zoom(previous_time);
         self.notify_skipped(previous_time);
@@ -258,6 +253,7 @@ impl Player {
     pub(super) fn suspend(&mut self) {
         self.playback.playing = false;
         self.notice = None;
+        self.faults = FaultProgress::default();
         self.events.list = None;
         for side in Side::BOTH {
             if let Some(run) = self.runs.side_mut(side) {

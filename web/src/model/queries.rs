@@ -23,8 +23,7 @@ impl Model {
         if self.is_laboratory() {
             return self.laboratory.shown_views(&self.preferences);
         }
-        let player = self.player();
-        player.shown_views(player.fits_two_views(&self.preferences), Views::Ring)
+        self.player().shown_views()
     }
 
     /// Whether the stage shows the cluster picture.

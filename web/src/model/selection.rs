@@ -37,7 +37,7 @@ impl Tool {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, IntoStaticStr, EnumString)]
 #[strum(serialize_all = "kebab-case")]
 pub enum Views {
-    /// The ring, and below it the run's blocks or instances if it has any, or else the log.
+    /// The ring, with the table of logs and votes.
     #[default]
     Both,
     /// The ring alone.
@@ -53,16 +53,15 @@ pub enum Views {
 }
 
 impl Views {
-    /// Returns the next view in the cycle. Skips the board if the run has none, and `Both` if two views do not fit.
+    /// Returns the next view in the cycle. Skips the board if the run has none.
     #[must_use]
-    pub fn next(self, has_board: bool, fits_two_views: bool) -> Self {
+    pub fn next(self, has_board: bool) -> Self {
         match self {
             Self::Both => Self::Ring,
             Self::Ring => Self::default_lanes(has_board),
             Self::Lanes | Self::Round => Self::Log,
             Self::Log if has_board => Self::Board,
-            Self::Log | Self::Board if fits_two_views => Self::Both,
-            Self::Log | Self::Board => Self::Ring,
+            Self::Log | Self::Board => Self::Both,
         }
     }
 

@@ -31,12 +31,8 @@ impl App {
                 } else {
                     { self.narrated_caption(self.suggestion()) }
                 }
-                if has_episodes {
-                    <div class="what-happened">
-                        <button popovertarget="episodes" data-testid="what-happened">{ text::EPISODES }</button>
-                        <div id="episodes" popover="auto" role="group" aria-label={text::EPISODES}>{ self.episode_list() }</div>
-                    </div>
-                }
+                if !model.is_projector() { { memoized(self.on_action.clone(), view::step_buttons) } }
+                if has_episodes { { self.episode_popover() } }
                 { self.notice() }
             </div>
         }
@@ -65,12 +61,22 @@ impl App {
         memoized(CaptionProps { caption, suggestion, has_glossary, on_action: self.on_action.clone() }, view::caption)
     }
 
-    /// The latest episodes, each of which can be replayed.
-    pub(crate) fn episode_list(&self) -> Html {
-        let Narration { episodes, begun_count, .. } = &self.model.run().narration;
+    /// The button that opens the latest episodes, each of which can be replayed. The first screen adds the link to the
+    /// rule, for which a phone's caption lacks the space.
+    pub(crate) fn episode_popover(&self) -> Html {
+        let Narration { caption, episodes, begun_count, .. } = &self.model.run().narration;
         let props =
             EpisodesProps { episodes: episodes.clone(), begun_count: *begun_count, on_action: self.on_action.clone() };
-        memoized(props, view::episode_list)
+        let has_rule = self.model.home().is_some() && self.viewport().is_phone();
+        html! {
+            <div class="what-happened">
+                <button popovertarget="episodes" data-testid="what-happened">{ text::EPISODES }</button>
+                <div id="episodes" popover="auto" role="group" aria-label={text::EPISODES}>
+                    if episodes.is_empty() { <p>{ text::NO_EPISODES }</p> } else { { memoized(props, view::episode_list) } }
+                    if has_rule { { view::rule_button(caption, &self.on_action) } }
+                </div>
+            </div>
+        }
     }
 
     /// The element from which screen readers announce the caption.

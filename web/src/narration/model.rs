@@ -12,6 +12,7 @@ use crate::model::cursor::to_record_time;
 use crate::model::selection::{Selection, Sheet};
 use crate::model::{Effect, Player};
 use crate::scene::motion::Micros;
+use crate::scene::step::Step;
 use crate::shared::Shared;
 
 /// How long a step of an episode stays in the caption, in multiples of [`Player::linger`].
@@ -46,6 +47,8 @@ pub(crate) enum HeldSubject {
 pub struct Narration {
     /// The main event.
     pub caption: Shared<Caption>,
+    /// What the picture shows of the current step. It is empty during continuous playback.
+    pub step: Shared<Step>,
     /// The latest episodes. During a replay, the list still ends where the replay was requested.
     pub episodes: Shared<Vec<Episode>>,
     /// The number of `episodes` that have begun at the cursor.
@@ -111,13 +114,18 @@ impl Player {
 
     /// Updates the caption and the episodes if the cursor has moved, and then the text for screen readers.
     pub(crate) fn update_narration(&mut self, held_subject: Option<HeldSubject>) {
+        // The caption belongs to the picture, which stays until the run has opened.
+        if self.is_computing() {
+            return;
+        }
         let linger = self.linger();
         let by_steps = self.plays_by_steps();
         let run = self.runs.inspected_mut();
         let now = run.cursor.time;
         let has_changed = run.narration.view_version != run.cursor.view_version
             || run.narration.held_subject != held_subject
-            || run.narration.by_steps != by_steps;
+            || run.narration.by_steps != by_steps
+            || (by_steps && held_subject.is_none() && run.narration.step.has_ended != run.cursor.is_at_step_end());
         // An idle cluster has no records, but its latest episode still grows old.
         if has_changed || (now - run.narration.time).abs() > linger {
             let read_until = to_record_time((now - linger * READING_TIME_IN_LINGERS).max(Micros::ZERO));
@@ -134,12 +142,17 @@ impl Player {
                 caption = if is_skipping { shown } else { run.cursor.step_caption(conditions) };
             }
             let caption = caption.unwrap_or_else(|| run.cursor.caption(read_until, conditions));
+            let step = match held_subject {
+                None if by_steps => run.cursor.step(caption.focus.clone()),
+                Some(_) | None => Step::without_messages(caption.focus.clone()),
+            };
             let episodes = run.cursor.episodes(MAX_EPISODES, conditions);
             let position = run.cursor.position_in_run();
 
             let narration = &mut run.narration;
             narration.view_version = run.cursor.view_version;
             narration.time = now;
+            narration.step = Shared::new(step);
             narration.held_subject = held_subject;
             narration.by_steps = by_steps;
             narration.begun_count = episodes.partition_point(|episode| episode.position < position);

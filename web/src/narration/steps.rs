@@ -10,10 +10,13 @@ use core::ops::Range;
 use quorumscope_figure::glossary;
 use quorumscope_figure::narration::conditions;
 use quorumscope_view::captions::{Caption, Conditions, Topic};
+use quorumscope_view::view_model::Focus;
 
 use crate::model::cursor::{Cursor, CursorLocation, Marks};
+use crate::model::speed::Speed;
 use crate::model::{Effect, Player, Run};
 use crate::scene::motion::Micros;
+use crate::scene::step::Step;
 use crate::shared::Shared;
 use crate::timeline::playback::LONGEST_FRAME_MS;
 
@@ -25,6 +28,9 @@ const MAX_TRAVEL_MS: f64 = 3_000.0;
 
 /// Playback is this much faster while no further step is known.
 const IDLE_SPEEDUP: f64 = 10.0;
+
+/// *Next* gives up if no step comes within this many milliseconds.
+const MAX_IDLE_MS: f64 = 12_000.0;
 
 /// The most steps with one sentence that are merged. It bounds the views that a search computes. A stalled cluster
 /// repeats its sentence with each retry and each campaign.
@@ -52,6 +58,8 @@ pub(crate) struct Reading {
     unread_ms: f64,
     /// The milliseconds for which the picture has been travelling to the next step.
     travelled_ms: f64,
+    /// The milliseconds since *Next* was pressed in which no further step was known.
+    idle_ms: f64,
     /// Whether the sentence is about a phase of a write.
     is_write: bool,
     /// The reason that is being read for the first time, or else empty.
@@ -76,9 +84,40 @@ impl Reading {
         self.is_write = *topic == Some(Topic::Write);
     }
 
+    /// Starts to read a text of `word_count` words that is not the narrator's.
+    pub(crate) fn of_words(word_count: usize) -> Self {
+        Self { unread_ms: word_count as f64 * MS_PER_WORD, ..Self::default() }
+    }
+
+    /// Returns the location that playback reaches after `frame_ms` on its way from `now` to `next_step`, or `None` if
+    /// the picture rests. It arrives when the sentence can have been read.
+    pub(crate) fn travel(
+        &mut self,
+        now: Micros,
+        next_step: CursorLocation,
+        speed: Speed,
+        frame_ms: f64,
+    ) -> Option<CursorLocation> {
+        let is_read = self.read_for(frame_ms);
+        let distance = next_step.time - now;
+        let mut travel_ms = (distance / speed.span(1.0)).min(MAX_TRAVEL_MS - self.travelled_ms);
+        if self.is_write && distance > Micros::ZERO {
+            travel_ms = travel_ms.max(self.unread_ms);
+        }
+        if travel_ms <= frame_ms {
+            return if is_read { Some(next_step) } else { None };
+        }
+        if self.unread_ms > travel_ms {
+            return None;
+        }
+        self.travelled_ms += frame_ms;
+        Some(CursorLocation::at(now + distance * (frame_ms / travel_ms)))
+    }
+
     /// Stops waiting, because the viewer has asked to go on.
     pub(crate) fn skip(&mut self) {
         self.unread_ms = 0.0;
+        self.idle_ms = 0.0;
     }
 
     /// Lets `elapsed_ms` pass, and returns whether the sentence can have been read.
@@ -146,6 +185,20 @@ impl Cursor {
         self.steps.latest.as_ref().map(|(_, caption)| caption.clone())
     }
 
+    /// Whether the cursor rests at the end of a step.
+    pub(super) fn is_at_step_end(&self) -> bool {
+        let is_at_end = self.steps.latest.as_ref().is_some_and(|(end, _)| *end == self.position);
+        let last_record = self.position.checked_sub(1).and_then(|position| self.timeline.record(position));
+        is_at_end && last_record.is_some_and(|record| self.time - Micros::from(record.at) < Micros(1.0))
+    }
+
+    /// The messages of the step that has just ended, or else of the one under way. Call [`Self::step_caption`] first.
+    pub(super) fn step(&self, focus: Option<Focus>) -> Step {
+        let has_ended = self.is_at_step_end();
+        let start = self.step_end_before(if has_ended { self.position } else { self.position + 1 }).unwrap_or(0);
+        Step::new(&self.timeline, &self.view, (start, self.position), has_ended, focus)
+    }
+
     /// The end of the next step with a new sentence, if the known records have one.
     fn next_step(&mut self, conditions: Conditions) -> Option<CursorLocation> {
         let current = self.step_caption(conditions).unwrap_or_default();
@@ -190,10 +243,10 @@ impl Run {
 }
 
 impl Player {
-    /// Whether the run has steps. A live cluster does not wait for a reader, and a pair has two stories.
+    /// Whether the run has steps. The present of a live cluster does not wait for a reader, and a pair has two stories.
     #[must_use]
     pub fn has_steps(&self) -> bool {
-        self.pair().is_none() && !self.run().is_live()
+        self.pair().is_none() && !self.playback.following
     }
 
     /// Whether playback and the caption move from step to step.
@@ -219,6 +272,10 @@ impl Player {
             return Vec::new();
         }
         if self.playback.playing && self.playback.mode == Mode::Manual {
+            // An outage has steps of its own.
+            if self.faults.hurry() {
+                return Vec::new();
+            }
             let end_of_records = CursorLocation::at(self.run().cursor.known_until);
             let destination = self.next_step().unwrap_or(end_of_records);
             return self.end_step_frame(destination);
@@ -236,7 +293,7 @@ impl Player {
 
     /// Pauses at the previous step, or else at the start of the run. Without steps, goes to the previous mark.
     pub(crate) fn go_back(&mut self) -> Vec<Effect> {
-        if !self.has_steps() {
+        if self.pair().is_some() {
             return self.jump_to_previous_mark();
         }
         if self.is_computing() {
@@ -263,26 +320,16 @@ impl Player {
     pub(crate) fn step_destination(&mut self, frame_ms: f64) -> Option<CursorLocation> {
         let now = self.run().cursor.time;
         let speed = self.playback.speed;
-        let next_step = self.next_step();
-        let reading = &mut self.playback.reading;
-        let is_read = reading.read_for(frame_ms);
-        let Some(next_step) = next_step else {
+        let Some(next_step) = self.next_step() else {
+            let reading = &mut self.playback.reading;
+            reading.read_for(frame_ms);
+            reading.idle_ms += frame_ms;
+            if self.playback.mode == Mode::Manual && reading.idle_ms > MAX_IDLE_MS {
+                self.playback.playing = false;
+            }
             return Some(CursorLocation::at(now + speed.span(frame_ms) * IDLE_SPEEDUP));
         };
-
-        let distance = next_step.time - now;
-        let mut travel_ms = (distance / speed.span(1.0)).min(MAX_TRAVEL_MS - reading.travelled_ms);
-        if reading.is_write && distance > Micros::ZERO {
-            travel_ms = travel_ms.max(reading.unread_ms);
-        }
-        if travel_ms <= frame_ms {
-            return if is_read { Some(next_step) } else { None };
-        }
-        if reading.unread_ms > travel_ms {
-            return None;
-        }
-        reading.travelled_ms += frame_ms;
-        Some(CursorLocation::at(now + distance * (frame_ms / travel_ms)))
+        self.playback.reading.travel(now, next_step, speed, frame_ms)
     }
 
     /// Moves the cursor to a location from [`Self::step_destination`], and pauses at a manual step or the run's end.

@@ -51,8 +51,8 @@ pub fn caption(CaptionProps { caption, suggestion, has_glossary, on_action }: &C
 pub fn step_buttons(on_action: &Callback<Action>) -> Html {
     html! {
         <div class="step-buttons">
-            <button data-testid="back" onclick={click_handler(on_action, Action::Back)}>{ text::BACK }</button>
-            <button data-testid="next" onclick={click_handler(on_action, Action::Next)}>{ text::NEXT }</button>
+            <button data-testid="back" onclick={click_handler(on_action, Action::Back)}><span>{ text::BACK }</span></button>
+            <button data-testid="next" onclick={click_handler(on_action, Action::Next)}><span>{ text::NEXT }</span></button>
         </div>
     }
 }

@@ -13,6 +13,7 @@ use super::captions::Caption;
 use super::search::{Counterexample, SearchProgress, SearchReply, SearchRequest, witness_url};
 use crate::document::Document;
 use crate::model::{Effect, Laboratory};
+use crate::narration::steps::Reading;
 use crate::scene::motion::Micros;
 use crate::source::Request;
 
@@ -63,8 +64,8 @@ pub struct SearchState {
     pin: Option<PinnedViolation>,
     /// Whether the pinned run plays once it has opened.
     pub(super) autoplay: bool,
-    /// How much longer playback holds still at the current caption, in milliseconds.
-    pub(super) hold_ms: f64,
+    /// The progress with the current caption.
+    pub(super) reading: Reading,
 }
 
 impl SearchState {
@@ -379,14 +380,14 @@ impl Laboratory {
             if self.pin().is_some() {
                 self.player.playback.playing = true;
             }
-            self.search.hold_ms = 0.0;
+            self.search.reading = Reading::default();
         }
 
         if is_frame {
             effects.extend(self.hold_at_reached_caption(previous_time));
         }
         if !self.player.playback.playing {
-            self.search.hold_ms = 0.0;
+            self.search.reading = Reading::default();
         }
         effects
     }

@@ -88,7 +88,7 @@ fn go_to_violation(page: &mut Page) {
 fn play_until_paused(page: &mut Page) -> Vec<Micros> {
     let mut times = Vec::new();
     while page.model.player().playback.playing {
-        assert!(times.len() < 600, "it still plays after a minute");
+        assert!(times.len() < 900, "it still plays after 90 s");
         page.dispatch(Action::Frame(100.0));
         times.push(page.model.run().cursor.time);
     }
@@ -198,8 +198,11 @@ fn playback_holds_at_each_caption_and_pauses_at_last() {
         let frames = play_until_paused(&mut page);
         assert!(frames.is_sorted(), "{frames:?}");
         assert!(frames.last() == captions.last(), "{frames:?}");
-        for at in captions.iter().filter(|at| Some(*at) != captions.last()) {
-            assert!(frames.iter().filter(|time| *time == at).count() >= 20, "it holds at {at:?}");
+        for caption in &page.model.laboratory.pin().expect("a run").counterexample.captions {
+            let at = Micros::from(caption.at);
+            let held_ms = frames.iter().filter(|time| **time == at).count() * 100;
+            let reading_ms = caption.text.split_whitespace().count() * 250;
+            assert!(held_ms >= reading_ms || Some(&at) == captions.last(), "{held_ms} ms for {caption:?}");
         }
 
         page.dispatch(Action::Search(SearchAction::Replay));

@@ -4,4 +4,6 @@
 
 pub mod viewport;
 
-pub use quorumscope_figure::scene::{bundle, geometry, glyph, lanes, layout, motion, ring, ruler, sides, steps, table};
+pub use quorumscope_figure::scene::{
+    bundle, geometry, glyph, lanes, layout, motion, ring, ruler, sides, step, steps, table,
+};

@@ -21,12 +21,6 @@ const TOOL_MENU_WIDTH: f64 = 1180.0;
 const NARROW_WIDTH: f64 = 900.0;
 /// Up to this width, the page uses the phone layout, with bottom sheets.
 const PHONE_WIDTH: f64 = 560.0;
-/// From this width and this ratio of width to height, the table is beside the picture. Below it, the table would leave
-/// the ring a flat strip.
-const TABLE_BESIDE_WIDTH: f64 = 1_200.0;
-const TABLE_BESIDE_ASPECT: f64 = 1.7;
-/// From this height, a comparison has tables below its pictures.
-const TALL_HEIGHT: f64 = 1_000.0;
 /// Up to this height, the bars are more compact.
 const LOW_HEIGHT: f64 = 760.0;
 /// Up to this height, only one view fits on the stage.
@@ -37,7 +31,13 @@ const TOOLS_HEIGHT: f64 = 40.0;
 const LEGEND_HEIGHT: f64 = 24.0;
 /// The size of the picture in multiples of its font size.
 const WIDTH_IN_EMS: f64 = 46.0;
-const HEIGHT_IN_EMS: f64 = 34.0;
+const WIDTH_WITH_TABLE_IN_EMS: f64 = 74.0;
+const HEIGHT_IN_EMS: f64 = 32.0;
+
+/// The smallest text in a picture, in unscaled pixels.
+pub const MIN_FONT_SIZE: f64 = 12.0;
+/// The same in lecture mode, which makes it 20 pixels in a window of 1280×720.
+const MIN_LECTURE_FONT_SIZE: f64 = 12.5;
 
 /// The page's viewport, in unscaled pixels.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -80,18 +80,6 @@ impl Viewport {
     pub fn fits_two_views(self) -> bool {
         let threshold = if self.is_phone() { LOW_HEIGHT } else { SHORT_HEIGHT };
         self.size.height > threshold
-    }
-
-    /// Whether the Laboratory's table is beside the ring instead of below it.
-    #[must_use]
-    pub fn has_table_beside(self) -> bool {
-        self.size.width >= TABLE_BESIDE_WIDTH && self.size.width >= TABLE_BESIDE_ASPECT * self.size.height
-    }
-
-    /// Whether the logs fit below the pictures of two runs.
-    #[must_use]
-    pub fn fits_tables_in_comparison(self) -> bool {
-        self.size.height >= TALL_HEIGHT && !self.is_phone()
     }
 
     /// Whether a table below the picture leaves space for all of its details.
@@ -159,16 +147,13 @@ impl Viewport {
             0.0
         };
 
-        let min_font_size: f64 = match (self.is_phone(), self.lecture) {
-            (true, _) => 11.5,
-            (false, true) => 14.0,
-            (false, false) => 13.0,
-        };
-        // The font size scales with the picture.
-        let max_font_size = if details.controls { 17.0 } else { 20.0 };
-        let font_size =
-            (size.width / WIDTH_IN_EMS).min(size.height / HEIGHT_IN_EMS).clamp(min_font_size, max_font_size);
-        Space { size, reserved: (top_row_height, 0.0), font_size }
+        // The font size scales with the picture, of which a table takes up to half.
+        let min_font_size = if self.lecture && !self.is_phone() { MIN_LECTURE_FONT_SIZE } else { MIN_FONT_SIZE };
+        let smallest = if self.is_phone() || self.lecture { min_font_size } else { 13.0 };
+        let largest = if details.controls { 17.0 } else { 20.0 };
+        let width_in_ems = if details.table.is_some() { WIDTH_WITH_TABLE_IN_EMS } else { WIDTH_IN_EMS };
+        let font_size = (size.width / width_in_ems).min(size.height / HEIGHT_IN_EMS).clamp(smallest, largest);
+        Space { size, reserved: (top_row_height, 0.0), font_size, min_font_size }
     }
 
     /// The class names for the style sheet.
@@ -201,13 +186,6 @@ mod tests {
             assert!(height / 450.0 - viewport.scale < 0.01, "{viewport:?}");
         }
         assert_eq!(viewport(390.0, 844.0, true).scale, 1.0, "nothing is made smaller");
-    }
-
-    #[test]
-    fn wide_window_has_table_beside_ring() {
-        let windows = [(1366.0, 650.0), (1280.0, 720.0), (1920.0, 950.0), (1440.0, 900.0), (1024.0, 576.0)];
-        let has_table_beside = windows.map(|(width, height)| viewport(width, height, false).has_table_beside());
-        assert_eq!(has_table_beside, [true, true, true, false, false]);
     }
 
     #[test]

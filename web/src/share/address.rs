@@ -62,8 +62,8 @@ pub(crate) struct Address<H> {
     laboratory_fragment: String,
     /// The last fragment written for a challenge.
     challenge_fragment: String,
-    /// The first screen's protocol according to the URL. `None` if the URL is a share link.
-    home_protocol: Option<ProtocolName>,
+    /// The first screen's protocol, number of servers and lecture mode according to the URL. `None` for a share link.
+    home_options: Option<(ProtocolName, Option<usize>, bool)>,
 }
 
 /// The state of a run or a lesson that the URL encodes.
@@ -129,9 +129,14 @@ impl<H: History> Address<H> {
     pub(crate) fn open(&mut self, model: &mut Model, route: Route) -> Vec<Effect> {
         let has_run = model.home().is_some() || !model.laboratory.player.run().is_empty();
         match route.target {
-            Target::Home { protocol, .. } => {
+            Target::Home { protocol, servers, .. } => {
                 self.pending_update = None;
-                self.home_protocol = Some(protocol.unwrap_or(Home::FIRST_PROTOCOL));
+                let lecture = route.lecture || model.preferences.lecture;
+                self.home_options = Some((protocol.unwrap_or(Home::FIRST_PROTOCOL), servers, lecture));
+            }
+            Target::HomeRun(_) => {
+                self.pending_update = None;
+                self.home_options = None;
             }
             Target::Laboratory if has_run && !model.is_laboratory() => self.pending_update = Some(UrlUpdate::Replace),
             // The header's link must work a second time, to open the list.
@@ -185,11 +190,12 @@ impl<H: History> Address<H> {
         false
     }
 
-    /// Writes the first screen's protocol. A shared moment stays in the URL until the run moves on.
+    /// Writes the first screen's options. A shared moment stays in the URL until the run moves on.
     fn sync_home(&mut self, model: &Model, home: &Home) {
-        let is_at_shared_moment = self.home_protocol.is_none() && !home.player.playback.playing;
-        if !is_at_shared_moment && self.home_protocol != Some(home.protocol) {
-            self.home_protocol = Some(home.protocol);
+        let is_at_shared_moment = self.home_options.is_none() && !home.player.playback.playing;
+        let options = Some((home.protocol, home.servers, model.preferences.lecture));
+        if !is_at_shared_moment && self.home_options != options {
+            self.home_options = options;
             self.write_link(model, false);
         }
     }
@@ -254,7 +260,7 @@ impl<H: History> Address<H> {
         let Some(fragment) = link::make_share_fragment(model, lecture) else { return false };
         self.write_fragment(&fragment, false);
         self.written_state = Some(UrlState::from_model(model));
-        self.home_protocol = None;
+        self.home_options = None;
         true
     }
 

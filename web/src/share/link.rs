@@ -9,6 +9,7 @@
 //! | `laboratory`, `scenario=NAME`, `without=RULE`, `v1.…` | the Laboratory, a built-in scenario, a share link |
 //! | `learn`, `learn=…`, `challenges`, `challenge=…` | the lessons and the challenges |
 //! | `live`, `live=ROOM` with `token=TOKEN` | a live cluster |
+//! | `servers=N` | an option of the first screen |
 //! | `lecture` | an option of every target |
 //! | `rule=NAME` | an option of a run, which opens the debugger at the rule's first hit |
 //!
@@ -25,17 +26,20 @@ use quorumscope_lab::scenario::{Scenario, unknown};
 
 use crate::compare::model::Side;
 use crate::document::Document;
-use crate::home::model::{Home, PROTOCOLS};
+use crate::home::model::{Home, PROTOCOLS, is_home_run, server_counts};
 use crate::lessons::{self, Lesson};
 use crate::model::cursor::{CursorLocation, to_record_time};
 use crate::model::selection::Views;
 use crate::model::{Model, Player, Screen};
 use crate::scenarios::{self, BuiltInScenario, papers};
 use crate::scene::motion::Micros;
-use crate::{compare, lesson, notice, rules};
+use crate::{compare, home, lesson, notice, rules};
 
 /// The suffix of the views' name in a share link that opens in lecture mode.
 const LECTURE_LAYOUT: &str = ", lecture";
+
+/// The name of the views in a share link from the first screen.
+const HOME_LAYOUT: &str = "first-screen";
 
 /// The meaning of a URL fragment.
 pub struct Route {
@@ -51,9 +55,13 @@ pub enum Target {
     Home {
         /// The protocol, if the URL names one.
         protocol: Option<ProtocolName>,
+        /// The number of servers, if the URL gives one.
+        servers: Option<usize>,
         /// The cluster of an embedded page, which no URL can express.
         template: Option<Document>,
     },
+    /// A moment that was shared from the first screen.
+    HomeRun(LinkContent),
     /// The Laboratory. It continues the first screen's run, or its own, or opens the first scenario.
     Laboratory,
     /// The Laboratory as the user left it. Back and Forward lead here, when they reach the URL that it had then.
@@ -159,6 +167,7 @@ pub fn parse(fragment: &str) -> Route {
     let mut lecture = false;
     let mut rule = None;
     let mut token = None;
+    let mut server_count = None;
     let mut target = None;
     let mut has_unknown_option = false;
     for part in fragment.strip_prefix('#').unwrap_or(fragment).split('&') {
@@ -166,6 +175,7 @@ pub fn parse(fragment: &str) -> Route {
             None if part.is_empty() => {}
             None if part == "lecture" => lecture = true,
             Some(("rule", name)) => rule = Some(name),
+            Some(("servers", count)) => server_count = Some(count),
             Some(("token", value)) => token = Some(value),
             Some(_) | None if target.is_some() => has_unknown_option = true,
             Some(_) | None => target = Some(part),
@@ -177,6 +187,15 @@ pub fn parse(fragment: &str) -> Route {
     if let Target::Live(Some(credentials)) = &mut route.target {
         credentials.token = token.take().unwrap_or_default().into();
     }
+    if let Target::Home { protocol, servers, .. } = &mut route.target
+        && let Some(count) = server_count.take()
+    {
+        let counts = server_counts(protocol.unwrap_or(Home::FIRST_PROTOCOL));
+        *servers = count.parse().ok().filter(|count| counts.contains(count));
+        if servers.is_none() {
+            route.target = Target::InvalidRun(home::text::invalid_server_count(&counts));
+        }
+    }
     if rule.is_some() && matches!(route.target, Target::Laboratory) {
         route.target = Target::Run(LinkContent::from_built_in(scenarios::first()));
     }
@@ -186,7 +205,7 @@ pub fn parse(fragment: &str) -> Route {
     // If the target is invalid too, its reason is the more useful one.
     let is_invalid =
         matches!(route.target, Target::InvalidRun(_) | Target::InvalidLesson(_) | Target::InvalidChallenge(_));
-    if !is_invalid && (has_unknown_option || rule.is_some() || token.is_some()) {
+    if !is_invalid && (has_unknown_option || rule.is_some() || token.is_some() || server_count.is_some()) {
         route.target = Target::InvalidRun(notice::text::UNKNOWN_OPTION.into());
     }
     route
@@ -198,7 +217,7 @@ fn parse_target(part: &str) -> Route {
     let mut lecture = false;
     let target = match part.split_once('=') {
         Some(("protocol", name)) => match home_protocol(name) {
-            Ok((protocol, _)) => Target::Home { protocol: Some(protocol), template: None },
+            Ok((protocol, _)) => Target::Home { protocol: Some(protocol), servers: None, template: None },
             Err(reason) => Target::InvalidRun(reason),
         },
         Some(("scenario", name)) => match LinkContent::from_name(name) {
@@ -218,15 +237,15 @@ fn parse_target(part: &str) -> Route {
             Err(reason) => Target::InvalidChallenge(reason),
         },
         Some(("live", room)) => Target::Live(Some(Credentials { room: room.into(), token: String::new() })),
-        None if part.is_empty() => Target::Home { protocol: None, template: None },
+        None if part.is_empty() => Target::Home { protocol: None, servers: None, template: None },
         None if part == "laboratory" => Target::Laboratory,
         None if part == "learn" => Target::Lessons,
         None if part == "challenges" => Target::Challenges,
         None if part == "live" => Target::Live(None),
         Some(_) | None if part.starts_with('v') => match read_share_link(&fragment) {
-            Ok((content, is_lecture)) => {
+            Ok((target, is_lecture)) => {
                 lecture = is_lecture;
-                Target::Run(content)
+                target
             }
             Err(reason) => Target::InvalidRun(reason),
         },
@@ -246,7 +265,7 @@ pub fn home_protocol(name: &str) -> Result<(ProtocolName, &'static str), String>
 }
 
 /// Returns the run of a share link, and whether it opens in lecture mode.
-fn read_share_link(fragment: &str) -> Result<(LinkContent, bool), String> {
+fn read_share_link(fragment: &str) -> Result<(Target, bool), String> {
     let link = share::decode(fragment).map_err(|error| error.to_string())?;
     let mut layout = link.layout.as_str();
     let mut pair = None;
@@ -258,17 +277,19 @@ fn read_share_link(fragment: &str) -> Result<(LinkContent, bool), String> {
     }
     let (views, debugger) = layout.split_once(';').unwrap_or((layout, ""));
     let lecture = views.ends_with(LECTURE_LAYOUT);
+    let views = views.trim_end_matches(LECTURE_LAYOUT);
+    let opens_home = views == HOME_LAYOUT && is_home_run(&link.scenario);
     let content = LinkContent {
         debugger: debugger.into(),
         breakpoint: None,
         other_engine: link.is_from_other_engine(),
         cursor: Some(CursorLocation { time: Micros::from(link.cursor), position: link.position }),
-        views: Views::from_name(views.trim_end_matches(LECTURE_LAYOUT)),
+        views: Views::from_name(views),
         pair,
         scenario: link.scenario.into(),
         note: link.note,
     };
-    Ok((content, lecture))
+    Ok((if opens_home { Target::HomeRun(content) } else { Target::Run(content) }, lecture))
 }
 
 /// The first built-in scenario of a rule's protocol, with that rule off.
@@ -295,6 +316,9 @@ pub fn with_lecture(fragment: &str, lecture: bool) -> String {
 #[must_use]
 pub fn make_fragment(model: &Model, lecture: bool) -> Option<String> {
     let fragment = match &model.screen {
+        Screen::Home(Home { protocol, servers: Some(count), .. }) => {
+            format!("#protocol={}&servers={count}", protocol.name())
+        }
         Screen::Home(home) if home.protocol == Home::FIRST_PROTOCOL => "#".to_owned(),
         Screen::Home(home) => format!("#protocol={}", home.protocol.name()),
         Screen::Lesson(lesson) => lessons::link::fragment(&lesson.state.lesson, lesson.state.page),
@@ -302,7 +326,9 @@ pub fn make_fragment(model: &Model, lecture: bool) -> Option<String> {
         Screen::ChallengeList(_) => challenges::link::LIST.to_owned(),
         Screen::Laboratory => match model.laboratory.short_link_id() {
             Some(id) if !lecture => scenario_fragment(id),
-            Some(_) | None => return moment_fragment(&model.laboratory.player, lecture),
+            Some(_) | None => {
+                return moment_fragment(&model.laboratory.player, model.laboratory.player.views.name(), lecture);
+            }
         },
     };
     Some(with_lecture(&fragment, lecture))
@@ -312,15 +338,15 @@ pub fn make_fragment(model: &Model, lecture: bool) -> Option<String> {
 #[must_use]
 pub fn make_share_fragment(model: &Model, lecture: bool) -> Option<String> {
     match model.home() {
-        Some(home) => moment_fragment(&home.player, lecture),
+        Some(home) => moment_fragment(&home.player, HOME_LAYOUT, lecture),
         None => make_fragment(model, lecture),
     }
 }
 
-/// Builds a share link to the current moment of `player`.
-fn moment_fragment(player: &Player, lecture: bool) -> Option<String> {
+/// Builds a share link to the current moment of `player`, which opens with the named `views`.
+fn moment_fragment(player: &Player, views: &str, lecture: bool) -> Option<String> {
     let run = player.run();
-    let mut layout = player.views.name().to_owned();
+    let mut layout = views.to_owned();
     if lecture {
         layout.push_str(LECTURE_LAYOUT);
     }
@@ -350,7 +376,7 @@ fn moment_fragment(player: &Player, lecture: bool) -> Option<String> {
 #[cfg(test)]
 pub fn linked_run(fragment: &str) -> Result<LinkContent, String> {
     match parse(fragment).target {
-        Target::Run(content) => Ok(content),
+        Target::Run(content) | Target::HomeRun(content) => Ok(content),
         Target::InvalidRun(reason) => Err(reason),
         _ => panic!("{fragment} is not a link to a run"),
     }

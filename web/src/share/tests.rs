@@ -249,7 +249,7 @@ fn lesson_continues_in_laboratory_above_its_run() {
 fn first_screen_faults_are_undone_before_laboratory_run() {
     let mut tab = Tab::load(&tiny_link());
     tab.follow_link("");
-    tab.dispatch(Action::Home(HomeAction::Inject(Fault::Toggle(NodeId(2)))));
+    tab.dispatch(Action::Fault(Fault::Toggle(NodeId(2))));
     tab.follow_link("#laboratory");
     assert_eq!(tab.liveness()[1], Liveness::Crashed);
     tab.dispatch(Action::Undo);
@@ -426,7 +426,7 @@ fn generate_other_screen_action(rng: &mut Rng) -> Action {
         Action::Blank(true),
         Action::Lesson(LessonAction::Predict(0)),
         Action::Challenge(ChallengeAction::Hint),
-        Action::Home(HomeAction::Inject(Fault::CrashLeader)),
+        Action::Fault(Fault::CrashLeader),
     ];
     choose(rng, &actions)
 }

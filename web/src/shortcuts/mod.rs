@@ -92,8 +92,10 @@ fn resolve_common(name: &str, value: &str, model: &Model) -> Option<Command> {
         return rejection_reason(model).map(|text| Command::Dispatch(notice_action(text)));
     }
     let action = match name {
-        "lead-on" => Action::Next,
-        "lead-back" => Action::Back,
+        "forward" if inspects_events(model) => Action::StepForward,
+        "backward" if inspects_events(model) => Action::StepBack,
+        "lead-on" | "forward" => Action::Next,
+        "lead-back" | "backward" => Action::Back,
         "previous-mark" => Action::PreviousMark,
         "blank" => Action::Blank(true),
         "lecture" => Action::Lecture(!model.preferences.lecture),
@@ -119,11 +121,7 @@ fn resolve_common(name: &str, value: &str, model: &Model) -> Option<Command> {
         "confirm" if model.player().tool != Tool::Select => Action::ConfirmChoice,
         "search" => return Some(Command::Focus(crate::event_list::view::SEARCH_FIELD, Some(Sheet::Events))),
         "propose" => return Some(Command::Focus("#propose-key", Some(Sheet::Inspector))),
-        "views" => {
-            let has_board = model.player().board_kind().is_some();
-            let has_both = model.laboratory.fits_two_views(&model.preferences);
-            Action::Views(model.shown_views().next(has_board, has_both))
-        }
+        "views" => Action::Views(model.shown_views().next(model.player().board_kind().is_some())),
         "phases" => Action::Views(model.shown_views().other_axis()),
         "undo" if model.player().can_undo() => Action::Undo,
         "redo" if model.player().can_redo() => Action::Redo,
@@ -158,6 +156,14 @@ fn resolve_common(name: &str, value: &str, model: &Model) -> Option<Command> {
         _ => Action::Zoom(resolve_zoom(name, value)?),
     };
     Some(Command::Dispatch(action))
+}
+
+/// Whether the page shows single events, so that the arrow keys move by those instead of steps.
+fn inspects_events(model: &Model) -> bool {
+    let player = model.player();
+    matches!(player.sheet, Some(Sheet::Debugger | Sheet::Events))
+        || model.shown_views().has_lanes()
+        || player.pair().is_some()
 }
 
 /// Resolves the commands that zoom or pan.
@@ -211,7 +217,7 @@ fn toggle_sheet(sheet: Sheet, model: &Model) -> Action {
 /// Returns the view for a digit key, in toolbar order.
 fn view_for_digit(digit: &str, model: &Model) -> Option<Views> {
     match digit {
-        "1" => Some(Views::Ring),
+        "1" => Some(Views::Both),
         "2" => Some(Views::default_lanes(model.player().board_kind().is_some())),
         "3" => Some(Views::Log),
         "4" if model.player().board_kind().is_some() => Some(Views::Board),

@@ -125,6 +125,11 @@ impl Player {
         Some(frame_ms)
     }
 
+    /// Whether steps must wait for the source. The records after a command's time are about to be replaced.
+    pub(crate) fn is_awaiting_records(&self) -> bool {
+        self.plays_by_steps() && (self.history.unconfirmed.is_some() || !self.run().has_reached_seek_target())
+    }
+
     /// Returns the time that playback reaches after `frame_ms`. If `awaits_answer` is set, it also fast-forwards
     /// after the last event.
     pub(crate) fn time_after(&mut self, frame_ms: f64, awaits_answer: bool) -> Micros {

@@ -52,8 +52,6 @@ pub fn title(props: &TitleProps) -> Html {
 pub struct ViewsProps {
     /// The views on the stage.
     pub views: Views,
-    /// Whether two views fit on the stage.
-    pub fits_two_views: bool,
     /// The name of the run's board, if it has one.
     pub board: Option<&'static str>,
     /// Callback that dispatches actions to the model.
@@ -74,7 +72,7 @@ pub fn view_menu(props: &ViewsProps) -> Html {
         <>
             <button class="tool" popovertarget="views" data-testid="views">{ glyph(Icon::Eye) }{ text::VIEW }</button>
             <div id="views" popover="auto" role="group" aria-label={text::VIEW}>
-                if props.fits_two_views { { view_button(Views::Both, text::RING_AND_TABLE) } }
+                { view_button(Views::Both, text::RING_AND_TABLE) }
                 { view_button(Views::Ring, text::RING) }{ view_button(Views::Lanes, text::LANES) }{ view_button(Views::Log, text::LOG) }
                 if let Some(name) = props.board { { view_button(Views::Board, name) } }
             </div>

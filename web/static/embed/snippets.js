@@ -46,7 +46,7 @@ let exporting;
 function options() {
   const data = new FormData(form);
   const pairs = FIELDS.map((name) => [name, data.getAll(name).join(" ").trim()]);
-  return Object.fromEntries(pairs.filter(([name, value]) => value && !(name === "panels" && value === "ring")));
+  return Object.fromEntries(pairs.filter(([name, value]) => value && !(name === "panels" && value === "cluster")));
 }
 
 function update() {

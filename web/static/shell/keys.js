@@ -1,7 +1,7 @@
 // Keyboard shortcuts for all pages. One table maps keys to commands and fills the help dialog.
 
 const LABORATORY = ["laboratory", "live"];
-const LECTURES = ["learn", "challenge", ...LABORATORY];
+const LECTURES = ["home", "learn", "challenge", ...LABORATORY];
 const PLAYERS = [...LABORATORY, "analysis", "map"];
 const TIMELINES = ["home", ...PLAYERS];
 const EVERYWHERE = ["home", "learn", "challenge", ...PLAYERS, "docs", "other"];
@@ -20,12 +20,13 @@ export const KEYS = [
   [{ Space: "play" }, ["learn", ...TIMELINES], "play, pause"],
   [{ "→": "lead-on", PageDown: "lead-on" }, ["home"], "next step; press again to skip its animation"],
   [{ "←": "lead-back", PageUp: "lead-back" }, ["home"], "previous step"],
-  [{ "←": "step-back", "→": "step-forward" }, PLAYERS, "previous or next event"],
+  [{ "←": "backward", "→": "forward" }, LABORATORY, "previous or next step; one event in the debugger, the event list and the lanes"],
+  [{ "←": "step-back", "→": "step-forward" }, ["analysis", "map"], "previous or next event"],
   [{ "Shift ←": "previous-mark", "Shift →": "next-mark" }, PLAYERS, "previous or next mark"],
-  [{ PageDown: "lead-on" }, ["laboratory"], "next step; press again to skip its animation"],
-  [{ PageUp: "lead-back" }, ["laboratory"], "previous step"],
-  [{ PageDown: "lead-on" }, ["live", "analysis", "map"], "go on to the next mark"],
-  [{ PageUp: "lead-back" }, ["live", "analysis", "map"], "previous mark"],
+  [{ PageDown: "lead-on" }, LABORATORY, "next step; press again to skip its animation"],
+  [{ PageUp: "lead-back" }, LABORATORY, "previous step"],
+  [{ PageDown: "lead-on" }, ["analysis", "map"], "go on to the next mark"],
+  [{ PageUp: "lead-back" }, ["analysis", "map"], "previous mark"],
   [{ Home: "start", End: "end" }, PLAYERS, "jump to the start or the end"],
   [{ "−": "slower", "+": "faster" }, TIMELINES, "slower, faster"],
   [{ "[": "more-time", "]": "less-time" }, [...LABORATORY, "analysis"], "zoom the lanes out or in"],
@@ -57,7 +58,7 @@ export const KEYS = [
   [{ I: "inspector" }, LABORATORY, "open or close the inspector"],
   [{ "Ctrl Z": "undo" }, [...LABORATORY, "map"], "undo"],
   [{ "Ctrl Y": "redo", "Ctrl Shift Z": "redo" }, LABORATORY, "redo"],
-  [{ L: "lecture" }, LECTURES, "lecture mode: large text, one view at a time"],
+  [{ L: "lecture" }, LECTURES, "lecture mode: large text"],
   [{ B: "blank", ".": "blank" }, LECTURES, "blank the screen; any key restores it"],
   [{ S: "share" }, EVERYWHERE, "share"],
   [{ D: "theme" }, EVERYWHERE, "dark or light theme"],

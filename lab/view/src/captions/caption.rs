@@ -9,11 +9,12 @@ use quorumscope_core::types::{LogIndex, NodeId, Time};
 use quorumscope_lab::protocols::ProtocolName;
 use quorumscope_lab::state::Liveness;
 
+use super::focus::focus_of;
 use super::observation::{Kind, Observation, Slot, Topic};
 use super::wording::{self, Phrase};
 use super::{Narrator, before, latest_transfer_step, newest_first, records, values};
 use crate::text::{Count, PlainValue as _, substitute, text};
-use crate::view_model::{self, ConflictSide};
+use crate::view_model::{self, ConflictSide, Focus};
 use crate::{ProtocolExt as _, View};
 
 /// The facts about a run that its records do not contain.
@@ -44,6 +45,8 @@ pub struct Caption {
     pub rule: Option<RuleLink>,
     /// Whether the cluster has finished what the caption describes, and waits for something new.
     pub is_idle: bool,
+    /// The parts of the picture that the sentence is about. Only a step has any, because the picture waits for it.
+    pub focus: Option<Focus>,
 }
 
 impl Caption {
@@ -51,6 +54,11 @@ impl Caption {
     #[must_use]
     pub fn says_the_same_as(&self, other: &Self) -> bool {
         self.headline == other.headline && self.detail == other.detail
+    }
+
+    /// The number of words in all three sentences. Glossary markup may add to it.
+    pub(super) fn word_count(&self) -> usize {
+        [&self.headline, &self.detail, &self.principle].iter().map(|text| text.split_whitespace().count()).sum()
     }
 
     /// Describes the outage of `node` while the writes that it misses pass too fast to be read. Returns `None` if the
@@ -64,7 +72,9 @@ impl Caption {
         if awaits_leader || view.explain_stall().is_some() {
             return None;
         }
-        Some(state_caption(text!(wording::OUTAGE, node = name(view, node)), wording::OUTAGE_PLAN.into()))
+        let focus = Focus { is_about_logs: true, lagging_node: Some(node), ..Focus::default() };
+        let caption = state_caption(text!(wording::OUTAGE, node = name(view, node)), wording::OUTAGE_PLAN.into());
+        Some(Self { focus: Some(focus), ..caption })
     }
 }
 
@@ -123,7 +133,11 @@ impl Narrator {
         }
         let episodes = before(&self.episodes, position);
         let compaction = newest_first(episodes).find(|step| step.kind == Kind::Compacted)?;
-        Some(self.moment(position, view, view.at, conditions).describe(compaction))
+        Some(
+            Moment { is_step: true, ..self.moment(position, view, view.at, conditions) }
+                .describe(compaction)
+                .shortened(),
+        )
     }
 }
 
@@ -372,6 +386,7 @@ impl<'a> Moment<'a> {
             principle: if is_guaranteed { fill(principle, step, view) } else { String::new() },
             rule: rule.map(|name| RuleLink { position: step.position, name }),
             is_idle: false,
+            focus: self.is_step.then(|| focus_of(step, view, self.conditions)),
         }
     }
 
@@ -396,7 +411,18 @@ impl<'a> Moment<'a> {
                 if nodes.is_empty() {
                     return None;
                 }
-                fill(wording::LEFT_OUT, &Observation { nodes, ..step.clone() }, view)
+                let was_told_otherwise = |id: &NodeId| values::has_accepted(view, *id, step.slot.number);
+                let template =
+                    if nodes.iter().all(was_told_otherwise) { wording::TOLD_OTHERWISE } else { wording::LEFT_OUT };
+                fill(template, &Observation { nodes, ..step.clone() }, view)
+            }
+            Kind::LeaderStopped if step.protocol == ProtocolName::Pbft => {
+                let (label, nodes) = values::partial_broadcast(view, *step.nodes.first()?)?;
+                fill(wording::PARTIAL_BROADCAST, &Observation { label: Some(label), nodes, ..step.clone() }, view)
+            }
+            Kind::LeftView if step.protocol == ProtocolName::Pbft => {
+                let (label, nodes) = values::partly_prepared(view, &step.nodes)?;
+                fill(wording::PARTLY_PREPARED, &Observation { label: Some(label), nodes, ..step.clone() }, view)
             }
             Kind::Compacted => describe_discarded_log(view, *step.nodes.first()?)?,
             Kind::Equivocated if repeats_requests(step, view).unwrap_or(false) => {
@@ -489,11 +515,12 @@ fn fill(template: &str, step: &Observation, view: &View) -> String {
     let is_plural = step.nodes.len() > 1;
     substitute(template, &|placeholder| {
         Some(match placeholder {
-            "nodes" => list_names(view, &step.nodes),
+            "nodes" => list_or_count(view, &step.nodes),
             "s" => if is_plural { "s" } else { "" }.into(),
             "has" => if is_plural { "have" } else { "has" }.into(),
             "peer" => step.peer.map_or_else(|| wording::UNKNOWN_LEADER.into(), |peer| name(view, peer)),
-            "others" => list_names(view, &step.others),
+            "others" if step.kind == Kind::EpochBegan => list_names(view, &step.others),
+            "others" => list_or_count(view, &step.others),
             "count" => step.others.len().text(),
             "votes" => Count::Votes(step.others.len()).text(),
             "client" => view.names.client(step.request?.0),
@@ -511,7 +538,21 @@ fn fill(template: &str, step: &Observation, view: &View) -> String {
 
 fn value(step: &Observation, view: &View) -> String {
     let label = step.label.clone().or_else(|| values::request_label(view, step.slot));
-    label.unwrap_or_else(|| wording::UNKNOWN_VALUE.into())
+    match label {
+        // The table calls such an entry a retry too.
+        Some(label) if is_retry(step, view).unwrap_or(false) => text!("a retry of {label}", label),
+        Some(label) => label,
+        None => wording::UNKNOWN_VALUE.into(),
+    }
+}
+
+/// Whether `step` is a phase of a Raft entry that repeats an earlier entry's request.
+fn is_retry(step: &Observation, view: &View) -> Option<bool> {
+    if step.protocol != ProtocolName::Raft || !step.kind.is_slot_phase() {
+        return Some(false);
+    }
+    let log = view_model::NodeLog::new(view, view.nodes.get(step.nodes.first()?)?);
+    Some(log.slot(LogIndex(step.slot.number)).value()?.is_retry)
 }
 
 fn rival(step: &Observation, view: &View) -> String {
@@ -564,6 +605,12 @@ fn leader_title(protocol: ProtocolName) -> &'static str {
 
 fn name(view: &View, node: NodeId) -> String {
     view.names.node(node)
+}
+
+/// Like [`list_names`], but a long list only has their number. The picture shows which they are.
+fn list_or_count(view: &View, nodes: &[NodeId]) -> String {
+    const MAX_NAMES: usize = 5;
+    if nodes.len() > MAX_NAMES { text!("{count} servers", count = nodes.len()) } else { list_names(view, nodes) }
 }
 
 /// Formats a list of nodes as `n3, n4 and n5`.

@@ -9,9 +9,10 @@
 //! [`Narrator::forget_before`].
 //!
 //! `records` makes the observations, `caption` chooses the main event, and `wording` has the sentences. `steps` finds
-//! the moments at which playback waits for a reader.
+//! the moments at which playback waits for a reader, and `focus` the parts of the picture that a step is about.
 
 mod caption;
+mod focus;
 mod observation;
 mod records;
 mod steps;
@@ -339,7 +340,8 @@ impl Narrator {
         let starts_over = |step: &Observation| !is_shared && observation.nodes.iter().any(|id| step.restarts(*id));
         let earlier = self.related_episodes().take_while(|step| !starts_over(step)).find(is_same_step);
         if let Some(earlier) = earlier {
-            let is_told_once = kind == Kind::Elected || matches!(kind.topic(), Topic::Reconfiguration | Topic::Lie);
+            let is_told_once =
+                matches!(kind, Kind::Elected | Kind::OffenceProven) || kind.topic() == Topic::Reconfiguration;
             if is_told_once || earlier.includes_nodes_of(&observation) {
                 return;
             }

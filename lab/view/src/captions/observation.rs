@@ -114,6 +114,8 @@ pub(super) enum Kind {
     OneRivalPrepared,
     /// Both rival batches have a quorum. The nodes voted in both.
     BothRivalsPrepared,
+    /// The nodes dropped a message of the peer, because it has an invalid signature.
+    ForgeryRejected,
     /// The nodes hold evidence against the peer. The label is the offence.
     OffenceProven,
 
@@ -157,7 +159,11 @@ impl Kind {
             | Self::ValueAdopted
             | Self::SteppedDown
             | Self::EntriesRemoved => Topic::LeaderChange,
-            Self::Equivocated | Self::OneRivalPrepared | Self::BothRivalsPrepared | Self::OffenceProven => Topic::Lie,
+            Self::Equivocated
+            | Self::OneRivalPrepared
+            | Self::BothRivalsPrepared
+            | Self::ForgeryRejected
+            | Self::OffenceProven => Topic::Lie,
             Self::Violated => Topic::Violation,
         }
     }

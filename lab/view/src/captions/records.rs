@@ -327,6 +327,7 @@ fn observe_pbft(event: &pbft::Event, step: Observation, id: NodeId, view: &View)
             step.with_kind(Kind::FellBehind).numbered(executed.0)
         }
         Event::CaughtUp { sequence, from } => step.with_kind(Kind::CaughtUp).numbered(sequence.0).with_peer(*from),
+        Event::Forged { from } => step.with_kind(Kind::ForgeryRejected).with_peer(*from),
         Event::Kernel(event) => observe_kernel(event, step)?,
         _ => return None,
     })
@@ -390,6 +391,7 @@ fn observe_hotstuff(event: &hotstuff::Event, step: Observation) -> Option<Observ
         Event::TransferBegan { index, from, .. } => {
             step.with_kind(Kind::SnapshotSent).numbered(index.0).with_peer(*from)
         }
+        Event::Forged { from } => step.with_kind(Kind::ForgeryRejected).with_peer(*from),
         Event::StateInstalled { index } => step.with_kind(Kind::SnapshotInstalled).numbered(index.0),
         _ => return None,
     })
@@ -418,6 +420,7 @@ fn observe_two_rounds(event: &rounds::Event, step: Observation, id: NodeId) -> O
         }
 
         Event::CaughtUp { sequence, from } => step.with_kind(Kind::CaughtUp).numbered(sequence.0).with_peer(*from),
+        Event::Forged { from } => step.with_kind(Kind::ForgeryRejected).with_peer(*from),
         Event::Kernel(event) => observe_kernel(event, step)?,
         _ => return None,
     })

@@ -9,12 +9,25 @@ use super::observation::{Kind, Observation, Topic};
 use super::{Caption, Conditions, Narrator, SEARCH_DEPTH, before, newest_first};
 use crate::View;
 
-/// A step that is longer than this omits its principle if it has a detail, which also gives a reason.
+/// The most words of a step. A longer one omits its principle, because its detail also gives a reason, and then that.
 const MAX_WORDS: usize = 30;
 
 /// The most observations of writes that are left out between a fault and its consequence. That is about three writes
 /// of four replicas. A later consequence is no longer part of the fault's story.
 const MAX_SKIPPED_WRITES: usize = 48;
+
+impl Caption {
+    /// The caption with at most [`MAX_WORDS`] words.
+    pub(super) fn shortened(mut self) -> Self {
+        if self.word_count() > MAX_WORDS {
+            self.principle.clear();
+        }
+        if self.word_count() > MAX_WORDS {
+            self.detail.clear();
+        }
+        self
+    }
+}
 
 impl Narrator {
     /// The position of the first record from `position` on whose event ends a step.
@@ -45,13 +58,7 @@ impl Narrator {
         let read_until = Time(view.at.0.saturating_sub(1));
         let mut moment = self.moment(position, view, read_until, conditions);
         moment.is_step = true;
-        let mut caption = moment.caption();
-        let texts = [&caption.headline, &caption.detail, &caption.principle];
-        let word_count: usize = texts.iter().map(|text| text.split_whitespace().count()).sum();
-        if word_count > MAX_WORDS && !caption.detail.is_empty() {
-            caption.principle.clear();
-        }
-        caption
+        moment.caption().shortened()
     }
 
     /// The position of `observations[index]`, if it ends a step.

@@ -80,7 +80,7 @@ fn full_text(caption: &Caption) -> String {
 /// Whether the node's log or its accepted proposals have an entry with this label.
 fn holds(view: &View, node: &NodeView, label: &str) -> bool {
     let accepted = (view.presentation().accepted_entries)(node);
-    let mut entries = node.log.iter().map(|entry| &**entry).chain(&accepted);
+    let mut entries = node.log.iter().map(|entry| &**entry).chain(accepted.iter().map(|accepted| &accepted.entry));
     entries.any(|entry| label.starts_with(&long_label(entry.borrowed(), Names::NONE)))
 }
 
@@ -180,7 +180,9 @@ fn quotes_step(headline: &str, step: &Observation) -> bool {
     let headline_words = words(headline);
     for (index, word) in headline_words.iter().enumerate() {
         let Ok(shown) = word.parse::<u64>() else { continue };
+        let counts_servers = headline_words.get(index + 1) == Some(&"servers");
         let is_true = match &headline_words[..index] {
+            _ if counts_servers => [&step.nodes, &step.others].iter().any(|nodes| nodes.len() as u64 == shown),
             [.., "up", "on", "view"] | [.., "the", "primary", "of", "view"] => shown + 1 == term.0,
             [.., "term" | "view" | "ballot"] => shown == term.0,
             [.., "with" | "has" | "of"] => shown == step.others.len() as u64,

@@ -3,12 +3,12 @@
 use quorumscope_core::crypto::Hash256;
 use quorumscope_core::entry::EntryRef;
 use quorumscope_core::protocols::pbft;
-use quorumscope_core::record::{AnyHard, Names};
+use quorumscope_core::record::{AnyHard, AnyMessage, Endpoint, Names};
 use quorumscope_core::replica::Batch;
 use quorumscope_core::types::{LogIndex, NodeId, Term};
-use quorumscope_lab::state::{Liveness, NodeView};
+use quorumscope_lab::state::{Content, Liveness, NodeView};
 
-use super::observation::Slot;
+use super::observation::{Slot, add_node};
 use crate::View;
 use crate::text::text;
 use crate::view_model::{LONG_LABEL_CHARS, ShownValue, distinct_request, long_label};
@@ -101,4 +101,62 @@ pub(super) fn last_kept_batch(view: &View, primary: NodeId, term: Term) -> Optio
         return None;
     }
     Some((Slot { term, number: last.sequence.0, hash: Some(last.hash) }, reporters))
+}
+
+/// Whether the PBFT replica `id` has accepted a pre-prepare for `sequence` in its current view.
+pub(super) fn has_accepted(view: &View, id: NodeId, sequence: u64) -> bool {
+    let accepted_view = |node: &NodeView| {
+        let (_, slot) = pbft_hard_state(node)?.slots.iter().rfind(|(number, _)| number.0 == sequence)?;
+        Some(slot.accepted.as_ref()?.0.view)
+    };
+    view.nodes.get(&id).is_some_and(|node| accepted_view(node) == Some(node.status.term))
+}
+
+/// The request of the last pre-prepare of `primary` and its receivers, if it does not reach all running replicas.
+pub(super) fn partial_broadcast(view: &View, primary: NodeId) -> Option<(String, Vec<NodeId>)> {
+    let mut receivers = Vec::new();
+    let mut slot = None;
+    for message in view.messages.values().filter(|message| message.from == Endpoint::Node(primary)) {
+        if let (Content::Peer(AnyMessage::Pbft(pbft::Message::PrePrepare(proposal))), Endpoint::Node(receiver)) =
+            (&message.content, message.to)
+        {
+            slot = Some(Slot { term: proposal.view, number: proposal.sequence.0, hash: Some(proposal.value.hash()) });
+            add_node(&mut receivers, receiver);
+        }
+    }
+    let newest_accepted = |node: &NodeView| Some(pbft_hard_state(node)?.slots.iter().last()?.1.accepted.as_ref()?.0);
+    let slot = slot.or_else(|| {
+        let newest = view.nodes.values().filter_map(newest_accepted).max_by_key(|target| target.sequence)?;
+        Some(Slot { term: newest.view, number: newest.sequence.0, hash: Some(newest.hash) })
+    })?;
+    let lacking = replicas_without(view, slot);
+    if lacking.iter().all(|replica| receivers.contains(replica)) {
+        return None;
+    }
+    // The others may have received it already.
+    let running = view.nodes.iter().filter(|(_, node)| node.liveness == Liveness::Up && !node.is_byzantine);
+    for (id, _) in running.filter(|(id, _)| view.voters.contains(id) && !lacking.contains(id)) {
+        add_node(&mut receivers, *id);
+    }
+    if receivers.is_empty() { None } else { Some((request_label(view, slot)?, receivers)) }
+}
+
+/// The newest request that some of `replicas` have prepared but others have not, and those that have.
+pub(super) fn partly_prepared(view: &View, replicas: &[NodeId]) -> Option<(String, Vec<NodeId>)> {
+    let newest_prepared = |id: &NodeId| {
+        let hard = pbft_hard_state(view.nodes.get(id)?)?;
+        Some(hard.slots.iter().rev().find_map(|(_, slot)| slot.prepared.as_ref())?.subject)
+    };
+    let newest = replicas.iter().filter_map(newest_prepared).max_by_key(|subject| (subject.sequence, subject.view))?;
+    let has_prepared = |id: &&NodeId| {
+        newest_prepared(id).is_some_and(|own| own.sequence == newest.sequence && own.hash == newest.hash)
+    };
+    let holders: Vec<NodeId> = replicas.iter().filter(has_prepared).copied().collect();
+    let has_executed =
+        |id: &NodeId| view.nodes.get(id).and_then(pbft_hard_state).is_some_and(|hard| hard.executed >= newest.sequence);
+    if holders.len() == replicas.len() || replicas.iter().any(has_executed) {
+        return None;
+    }
+    let slot = Slot { term: newest.view, number: newest.sequence.0, hash: Some(newest.hash) };
+    Some((request_label(view, slot)?, holders))
 }

@@ -38,6 +38,9 @@ pub(super) const NODES_CUT_OFF_WITHOUT_LEADER: (&str, &str) =
 // The details of observations.
 pub(super) const BATCH_KEPT: &str =
     "It keeps {value} at sequence number {number}: {nodes} proved that it was prepared.";
+pub(super) const PARTIAL_BROADCAST: &str = "Its pre-prepare for {value} reaches only {nodes}.";
+pub(super) const PARTLY_PREPARED: &str = "Of them, only {nodes} {has} prepared {value}.";
+pub(super) const TOLD_OTHERWISE: &str = "{nodes} got another request, but a quorum need not wait.";
 pub(super) const LEFT_OUT: &str = "{nodes} {has} not received it, but a quorum need not wait.";
 pub(super) const DISCARDED: &str = "{node} has discarded its log up to entry {base}.";
 pub(super) const DISCARDED_TOO_SOON: &str =
@@ -412,6 +415,9 @@ fn byzantine(kind: Kind) -> Option<Phrase> {
         Kind::BothRivalsPrepared => {
             Phrase::new("The lie works: both proposals for position {number} have a quorum").by_rule("prepared.quorum")
         }
+        Kind::ForgeryRejected => Phrase::new("{nodes} rejected a message from {peer}, because a signature is false")
+            .because("Each vote is signed, so a liar cannot vote in another server's name.")
+            .by_step(),
         Kind::OffenceProven => Phrase::new("{nodes} can prove that {peer} {value}")
             .because("Its own signatures are the [[evidence]], so every server can check it.")
             .by_rule("evidence.offence"),

@@ -4,8 +4,9 @@ use core::ops::Deref;
 use std::sync::Arc;
 
 use elsa::FrozenVec;
-use quorumscope_core::record::Record;
+use quorumscope_core::record::{Body, Endpoint, Record};
 use quorumscope_core::types::RecordId;
+use quorumscope_lab::state::{Content, MessageView};
 
 use super::Timeline;
 
@@ -33,6 +34,28 @@ impl<'a> Reader<'a> {
     #[must_use]
     pub fn record_by_id(&self, id: RecordId) -> Option<&Record> {
         self.record(self.timeline.find(id)?)
+    }
+
+    /// The message whose arrival `record` reports, with the ID of the record that sent it.
+    #[must_use]
+    pub fn delivered_message(&self, record: &Record) -> Option<(RecordId, MessageView)> {
+        let Body::Delivered { message } = record.body else { return None };
+        let sent = self.record_by_id(message)?;
+        let (from, to, content) = match &sent.body {
+            Body::Sent { to, message, .. } => {
+                (Endpoint::Node(sent.node?), Endpoint::Node(*to), Content::Peer(message.clone()))
+            }
+            Body::RequestSent { client, number, to, operation, .. } => {
+                let content = Content::Request { number: *number, operation: Arc::clone(operation) };
+                (Endpoint::Client(*client), Endpoint::Node(*to), content)
+            }
+            Body::ResponseSent { client, number, outcome } => {
+                let content = Content::Response { number: *number, outcome: outcome.clone() };
+                (Endpoint::Node(sent.node?), Endpoint::Client(*client), content)
+            }
+            _ => return None,
+        };
+        Some((message, MessageView { from, to, content, departed: sent.at, arrives: Some(record.at), held: false }))
     }
 }
 

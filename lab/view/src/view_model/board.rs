@@ -114,8 +114,10 @@ pub struct Block {
     pub parent: Option<usize>,
     /// The label of each of its requests, or only their number if no replica stores the block any more.
     pub commands: Vec<String>,
-    /// Whether any replica knows that a quorum has voted for it.
-    pub certified: bool,
+    /// The replicas that hold it.
+    pub holders: Vec<NodeId>,
+    /// The replicas that know that a quorum has voted for it.
+    pub certified: Vec<NodeId>,
     /// The replicas that have committed it.
     pub committed: Vec<NodeId>,
     /// The replicas that are locked on it.

@@ -46,7 +46,7 @@ fn tree_orders_committed_locked_and_high_blocks() {
         for block in &blocks {
             assert!(block.parent.is_none_or(|parent| blocks[parent].term < block.term));
             if !block.locked.is_empty() || !block.committed.is_empty() {
-                assert!(block.certified || block.parent.is_none(), "{}", block.description);
+                assert!(!block.certified.is_empty() || block.parent.is_none(), "{}", block.description);
             }
             if !block.locked.is_empty() {
                 locked_blocks += 1;

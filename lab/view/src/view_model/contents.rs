@@ -2,14 +2,11 @@
 //!
 //! Each protocol contributes through the module `picture` in its directory.
 
-use quorumscope_core::client::request;
 use quorumscope_core::entry::{Entry, EntryKind, EntryRef};
-use quorumscope_core::internal::small_sort;
-use quorumscope_core::machine::session::Payload;
 use quorumscope_core::protocol::Outcome;
 use quorumscope_core::record::{ClientOperation, Endpoint, Names, Verdict};
 use quorumscope_core::replica::Batch;
-use quorumscope_core::types::{ClientId, LogIndex, NodeId, Term};
+use quorumscope_core::types::{ClientId, LogIndex, NodeId, RequestNumber, Term};
 use quorumscope_lab::state::{Content, MessageView, NodeView, OperationView};
 
 use super::labels::{
@@ -34,8 +31,8 @@ pub struct ShownValue {
     pub label: String,
     /// The entry's term or view, or the ballot of a Paxos vote. `None` for a request that is in no entry yet.
     pub term: Option<Term>,
-    /// The number of entries that this value stands for, if they repeat an earlier request in the log. Otherwise 0.
-    pub retries: u32,
+    /// Whether the entry repeats an earlier request in the log.
+    pub is_retry: bool,
     /// Identifies the entry's request. It is the default for a value that is in no entry.
     pub identity: RequestIdentity,
 }
@@ -46,7 +43,7 @@ impl ShownValue {
         let is_command = display.class == EntryClass::Command && !is_protocol_entry(entry);
         let client = is_command.then_some(entry.client);
         let label = if display.class == EntryClass::Session { "session".into() } else { display.label };
-        Self { client, label, term: Some(entry.term), retries: 0, identity: RequestIdentity::of(entry) }
+        Self { client, label, term: Some(entry.term), is_retry: false, identity: RequestIdentity::of(entry) }
     }
 }
 
@@ -218,6 +215,8 @@ pub enum LogSlot {
     Compacted,
     /// The node has accepted this value, and does not know it to be committed.
     Accepted(ShownValue),
+    /// Like `Accepted`, and the node has a quorum's votes for the value.
+    Prepared(ShownValue),
     /// The node knows that this value is committed.
     Committed(ShownValue),
 }
@@ -227,17 +226,25 @@ impl LogSlot {
     #[must_use]
     pub fn value(&self) -> Option<&ShownValue> {
         match self {
-            Self::Accepted(value) | Self::Committed(value) => Some(value),
+            Self::Accepted(value) | Self::Prepared(value) | Self::Committed(value) => Some(value),
             Self::Empty | Self::Compacted => None,
         }
     }
+}
+
+/// A value that a node has accepted, at the index that it will have in the log.
+#[derive(Debug)]
+pub(crate) struct AcceptedEntry {
+    pub(crate) entry: Entry,
+    /// Whether the node has a quorum's votes for the value.
+    pub(crate) is_prepared: bool,
 }
 
 /// A node's log, followed by the values that the node has accepted but keeps outside its log until they commit.
 #[derive(Debug)]
 pub struct NodeLog<'a> {
     node: &'a NodeView,
-    accepted: Vec<Entry>,
+    accepted: Vec<AcceptedEntry>,
 }
 
 impl<'a> NodeLog<'a> {
@@ -250,7 +257,7 @@ impl<'a> NodeLog<'a> {
     /// Describes `entry` as a part of this log.
     #[must_use]
     pub fn value(&self, entry: EntryRef<'_>) -> ShownValue {
-        ShownValue { retries: self.is_retry(entry).into(), ..ShownValue::from_entry(entry) }
+        ShownValue { is_retry: self.is_retry(entry), ..ShownValue::from_entry(entry) }
     }
 
     /// Whether the node knows that its entry at `index` is committed, or knew it when it crashed.
@@ -259,15 +266,23 @@ impl<'a> NodeLog<'a> {
         self.node.entry(index).is_some() && index <= self.node.known_commit()
     }
 
-    fn entry(&self, index: LogIndex) -> Option<&Entry> {
+    /// The entry or the accepted value at `index`.
+    #[must_use]
+    pub fn entry(&self, index: LogIndex) -> Option<&Entry> {
         match self.node.entry(index) {
             Some(entry) => Some(&**entry),
-            None => self.accepted.iter().rfind(|entry| entry.index == index),
+            None => Some(&self.accepted_at(index)?.entry),
         }
     }
 
-    fn last_index(&self) -> u64 {
-        self.accepted.iter().map(|entry| entry.index.0).fold(self.node.last_index().0, u64::max)
+    /// The last index that holds an entry or an accepted value, or that a snapshot has replaced.
+    #[must_use]
+    pub fn last_index(&self) -> LogIndex {
+        self.accepted.iter().map(|accepted| accepted.entry.index).fold(self.node.last_index(), Ord::max)
+    }
+
+    fn accepted_at(&self, index: LogIndex) -> Option<&AcceptedEntry> {
+        self.accepted.iter().rfind(|accepted| accepted.entry.index == index)
     }
 
     fn is_retry(&self, entry: EntryRef<'_>) -> bool {
@@ -279,128 +294,39 @@ impl<'a> NodeLog<'a> {
         entry.kind == EntryKind::Command && earlier_entries.any(is_same_request)
     }
 
-    fn slot(&self, index: LogIndex) -> LogSlot {
-        match self.entry(index) {
-            _ if index <= self.node.base.index => LogSlot::Compacted,
-            Some(entry) if self.is_committed(index) => LogSlot::Committed(self.value(entry.borrowed())),
-            Some(entry) => LogSlot::Accepted(self.value(entry.borrowed())),
-            None => LogSlot::Empty,
+    /// What the node holds at `index`.
+    #[must_use]
+    pub fn slot(&self, index: LogIndex) -> LogSlot {
+        if index <= self.node.base.index {
+            return LogSlot::Compacted;
+        }
+        let Some(entry) = self.entry(index) else { return LogSlot::Empty };
+        let value = self.value(entry.borrowed());
+        if self.is_committed(index) {
+            LogSlot::Committed(value)
+        } else if self.accepted_at(index).is_some_and(|accepted| accepted.is_prepared) {
+            LogSlot::Prepared(value)
+        } else {
+            LogSlot::Accepted(value)
         }
     }
-
-    /// Whether the entry at `index` and `next_value` are retries with the same term and the same commit state.
-    fn shares_slot_with_next(&self, index: LogIndex, next_value: &ShownValue) -> bool {
-        if next_value.retries == 0 || self.is_committed(index) != self.is_committed(index.next()) {
-            return false;
-        }
-        self.entry(index).is_some_and(|entry| next_value.term == Some(entry.term) && self.is_retry(entry.borrowed()))
-    }
-
-    /// The last `count` slots with their first indexes, newest first. Adjacent retries share a slot if they have the
-    /// same term and the same commit state.
-    fn newest_slots(&self, count: usize) -> Vec<(u64, LogSlot)> {
-        let mut slots: Vec<(u64, LogSlot)> = Vec::new();
-        for index in (1..=self.last_index()).rev().map(LogIndex) {
-            if let Some((first_index, LogSlot::Accepted(next_value) | LogSlot::Committed(next_value))) =
-                slots.last_mut()
-                && self.shares_slot_with_next(index, next_value)
-            {
-                *first_index = index.0;
-                next_value.retries += 1;
-            } else if slots.len() < count {
-                slots.push((index.0, self.slot(index)));
-            } else {
-                break;
-            }
-        }
-        slots
-    }
-}
-
-/// Returns `count` slots for the end of each node's log, oldest first. A log that is behind the longest one ends in
-/// empty slots, but always keeps its own last entry.
-///
-/// Browser tabs fill a log with sessions and membership changes, so their cluster shows the last writes instead.
-#[must_use]
-pub fn log_tails(view: &View, count: usize) -> Vec<(NodeId, Vec<LogSlot>)> {
-    let logs = node_logs(view);
-    let longest_tail =
-        logs.iter().max_by_key(|log| log.last_index()).map(|log| log.newest_slots(count)).unwrap_or_default();
-    let write_indexes =
-        if view.tabs.roster.tabs.is_empty() { Vec::new() } else { last_filled_indexes(view, &logs, count as u64) };
-
-    let tail_of = |log: &NodeLog<'_>| {
-        let last_index = log.last_index();
-        let lacks_every_write = |first_index: &LogIndex| {
-            first_index.0 > last_index && logs.iter().any(|other| other.entry(*first_index).is_some())
-        };
-        let shows_writes = write_indexes.first().is_some_and(|first_index| !lacks_every_write(first_index));
-        if shows_writes {
-            return write_indexes.iter().map(|index| log.slot(*index)).collect();
-        }
-
-        let missing_slots = longest_tail.iter().filter(|(first_index, _)| *first_index > last_index).count();
-        let own_slots = log.newest_slots((count - missing_slots).max(1));
-        let mut slots: Vec<LogSlot> = own_slots.into_iter().rev().map(|(_, slot)| slot).collect();
-        slots.resize(count, LogSlot::Empty);
-        slots
-    };
-    view.nodes.keys().copied().zip(logs.iter().map(tail_of)).collect()
 }
 
 fn node_logs(view: &View) -> Vec<NodeLog<'_>> {
     view.nodes.values().map(|node| NodeLog::new(view, node)).collect()
 }
 
-/// The last `count` indexes that any node has filled or, among browser tabs, those of the last writes.
-fn last_filled_indexes(view: &View, logs: &[NodeLog<'_>], count: u64) -> Vec<LogIndex> {
-    let last = logs.iter().map(NodeLog::last_index).fold(0, u64::max);
-    if view.tabs.roster.tabs.is_empty() {
-        return (last.saturating_sub(count) + 1..=last).map(LogIndex).collect();
-    }
-    indexes_of_writes(view, logs, count, last)
+/// The last `count` indexes that any of `logs` has filled, newest first.
+fn newest_indexes(logs: &[NodeLog<'_>], count: u64) -> impl Iterator<Item = LogIndex> + use<> {
+    let last = logs.iter().map(|log| log.last_index().0).fold(0, u64::max);
+    (last.saturating_sub(count) + 1..=last).rev().map(LogIndex)
 }
 
-/// Returns `count` indexes, sorted. In order of priority: the first at which the logs disagree about a command, the
-/// latest up to `last` that hold a command, the latest no-op after a command, which may have replaced one, and unused
-/// ones.
-fn indexes_of_writes(view: &View, logs: &[NodeLog<'_>], count: u64, last: u64) -> Vec<LogIndex> {
-    // Replicas also submit requests of their own, such as evidence.
-    let is_write =
-        |entry: &Entry| ShownValue::from_entry(entry.borrowed()).client.is_some_and(|client| !request::is_node(client));
-    let has_accepted_write = |index: &LogIndex| {
-        logs.iter().flat_map(|log| &log.accepted).any(|entry| entry.index == *index && is_write(entry))
-    };
-
-    let searched_indexes = || (last.saturating_sub(SEARCH_DEPTH)..=last).map(LogIndex);
-    let entries_at = |index: LogIndex| view.nodes.values().filter_map(move |node| node.entry(index));
-    let holds_command = |index: &LogIndex| {
-        let mut commands = entries_at(*index).filter(|entry| entry.kind == EntryKind::Command);
-        commands.any(|entry| matches!(Payload::decode(&entry.payload), Some(Payload::Command { .. })))
-    };
-    let is_disputed = |index: &LogIndex| {
-        let mut pairs = entries_at(*index).zip(entries_at(*index).skip(1));
-        pairs.any(|(previous, next)| previous.payload != next.payload) && holds_command(index)
-    };
-
-    let first_disputed = searched_indexes().find(is_disputed);
-    let commands = searched_indexes()
-        .rev()
-        .filter(|index| Some(*index) != first_disputed && (has_accepted_write(index) || holds_command(index)));
-    let mut indexes: Vec<LogIndex> = first_disputed.into_iter().chain(commands).take(count as usize).collect();
-
-    let lowest_index = indexes.iter().copied().min().unwrap_or(LogIndex::MAX);
-    let is_no_op = |index: &LogIndex| entries_at(*index).any(|entry| entry.kind == EntryKind::NoOp);
-    if let Some(no_op) = searched_indexes().rfind(is_no_op)
-        && no_op > lowest_index
-        && !indexes.contains(&no_op)
-    {
-        indexes.push(no_op);
-    }
-    let unused = (last + 1..=last + count).map(LogIndex);
-    indexes.extend(unused);
-    indexes.truncate(count as usize);
-    small_sort::distinct(indexes)
+/// The newest index at which a node holds this request, if it is a recent one.
+pub(crate) fn index_of_request(view: &View, client: ClientId, number: RequestNumber) -> Option<LogIndex> {
+    let logs = node_logs(view);
+    let is_request = |entry: &Entry| entry.client == client && entry.number == number;
+    newest_indexes(&logs, SEARCH_DEPTH).find(|index| logs.iter().any(|log| log.entry(*index).is_some_and(is_request)))
 }
 
 /// A set of nodes that back the same value or the same leader. It may be smaller than a quorum.
@@ -430,7 +356,7 @@ pub(crate) fn newest_command_holders(view: &View) -> Vec<NodeSet> {
     let logs = node_logs(view);
     let mut sets: Vec<NodeSet> = Vec::new();
     let mut identities = Vec::new();
-    for index in last_filled_indexes(view, &logs, COMMAND_SEARCH_DEPTH).into_iter().rev() {
+    for index in newest_indexes(&logs, COMMAND_SEARCH_DEPTH) {
         for (node, log) in view.nodes.keys().zip(&logs) {
             let slot = log.slot(index);
             let Some(ShownValue { client: Some(_), label, identity, .. }) = slot.value() else {

@@ -61,10 +61,10 @@ fn write_is_visible_from_request_to_commit() {
             };
             first_view_where(&|view| message_labels(view).any(is_carrier))
         };
-        let is_committed = |(_, slots): &(NodeId, Vec<LogSlot>)| {
-            slots.iter().any(|slot| matches!(slot, LogSlot::Committed(value) if is_write(value)))
+        let has_committed = |view: &View, node| {
+            slots(view, node).iter().any(|slot| matches!(slot, LogSlot::Committed(value) if is_write(value)))
         };
-        let committed_at = first_view_where(&|view| log_tails(view, 4).iter().all(is_committed));
+        let committed_at = first_view_where(&|view| view.nodes.keys().all(|node| has_committed(view, *node)));
         let requested_at = first_carried_at(true);
         let replicated_at = first_carried_at(false);
         assert!(requested_at < replicated_at && replicated_at < committed_at, "{protocol:?}");
@@ -75,6 +75,12 @@ fn write_is_visible_from_request_to_commit() {
             .collect();
         assert_eq!((states[0].as_str(), states[states.len() - 1].as_str()), ("waiting", "ok"), "{protocol:?}");
     }
+}
+
+/// The first slots of a node's log.
+fn slots(view: &View, node: NodeId) -> Vec<LogSlot> {
+    let log = NodeLog::new(view, &view.nodes[&node]);
+    (1..=4).map(|index| log.slot(LogIndex(index))).collect()
 }
 
 /// The client sends its second request while the responses to the first are in flight.
@@ -114,10 +120,10 @@ fn votes_name_their_request() {
 
 #[test]
 fn accepted_value_shows_before_it_commits() {
-    for protocol in [ProtocolName::Raft, ProtocolName::Paxos, ProtocolName::Pbft, ProtocolName::HotStuff] {
+    for protocol in ProtocolName::ALL {
         let is_accepted = |slot: &LogSlot| matches!(slot, LogSlot::Accepted(value) if value.label == "x=1");
         let shows_accepted_value =
-            |view: &View| log_tails(view, 4).iter().any(|(_, slots)| slots.iter().any(is_accepted));
+            |view: &View| view.nodes.keys().any(|node| slots(view, *node).iter().any(is_accepted));
         assert!(
             views_after_each_event(&single_write_scenario(protocol)).iter().any(shows_accepted_value),
             "{protocol:?}"

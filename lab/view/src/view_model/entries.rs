@@ -12,8 +12,16 @@ use quorumscope_core::record::Names;
 use quorumscope_core::replica::epoch::change;
 use quorumscope_core::replica::evidence::submission;
 
-use super::labels::{SHORT_LABEL_CHARS, abbreviate_to};
+use super::labels::{SHORT_LABEL_CHARS, abbreviate_to, is_protocol_entry};
 use crate::text::{named_text, printable, text};
+
+/// Whether `entry` only serves the protocol or a session, so that a table that is short of space folds it first. A new
+/// leader's no-op does not count, because it may replace a client's entry.
+#[must_use]
+pub fn is_internal(entry: EntryRef<'_>) -> bool {
+    is_protocol_entry(entry)
+        || matches!(entry_display(entry, Names::NONE).class, EntryClass::Session | EntryClass::Configuration)
+}
 
 /// The purpose of an entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]

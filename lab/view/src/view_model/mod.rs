@@ -29,18 +29,18 @@ mod tests;
 mod threat;
 mod verdict;
 mod vote_tag;
+mod votes;
 
 pub use super::presentation::peer_message_display;
 pub use crate::protocols::pbft::tally::status_tally as pbft_status_tally;
 pub(crate) use board::is_running;
 pub use board::{Block, Board, Cell, CommitChain, Heading, Row, Table, Tree, VoteProgress, board, board_name};
 pub use conflict::{Conflict, ConflictSide, first_conflict};
+pub(crate) use contents::{AcceptedEntry, MessageContext, index_of_request, newest_command_holders, request_label};
 pub use contents::{
-    LogSlot, MessageLabel, NodeLog, NodeSet, RequestStatus, ShownValue, log_tails, message_label, node_sets,
-    request_status,
+    LogSlot, MessageLabel, NodeLog, NodeSet, RequestStatus, ShownValue, message_label, node_sets, request_status,
 };
-pub(crate) use contents::{MessageContext, newest_command_holders, request_label};
-pub use entries::{EntryClass, EntryDisplay, entry_display};
+pub use entries::{EntryClass, EntryDisplay, entry_display, is_internal};
 pub use kinds::{ChunkRange, Glyph, MessageDisplay, MessageKind, MessageStyle};
 pub(crate) use labels::{
     LONG_LABEL_CHARS, SHORT_LABEL_CHARS, abbreviate_to, distinct_request, have_same_requests, summarize_requests,
@@ -62,3 +62,4 @@ pub(crate) use tally::{TallyContext, signed_hash_label};
 pub use threat::{THREAT_STEPS, ThreatDisplay, threat_display};
 pub use verdict::{ConvictionDisplay, conviction_display};
 pub use vote_tag::{VoteTag, VoteTags};
+pub use votes::{Focus, FocusedVotes, TallyColumns, Votes, votes};

@@ -35,7 +35,7 @@ pub struct Tally {
 /// The kind of decision that a tally counts votes for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Topic {
-    /// The batch at this sequence number, or the value of this instance of Paxos.
+    /// The batch at this sequence number, the value of this instance of Paxos, or Raft's entry at this index.
     Batch(Sequence),
     /// A block of HotStuff.
     Block,
@@ -271,13 +271,13 @@ impl TallyContext<'_> {
             return None;
         }
         let subject = format!("state {}", short_hash(digest));
-        Some(Tally::with_row(Topic::Checkpoint, subject, self.node.status.term, row, "matches"))
+        Some(Tally::with_row(Topic::Checkpoint, subject, self.node.status.term, row, "same hash"))
     }
 }
 
 /// The label of the row of a checkpoint's signers, at a replica that fetches the state with this digest.
 pub(crate) fn signed_hash_label(digest: Digest) -> String {
-    format!("{} signed by", short_hash(digest))
+    format!("hash {} signed by", short_hash(digest))
 }
 
 /// The tally of node `id` on `focus`, or else on the vote that it is waiting for. `is_weakened` means that quorums are
@@ -289,7 +289,7 @@ pub(crate) fn signed_hash_label(digest: Digest) -> String {
 pub fn tally(view: &View, id: NodeId, focus: Option<Topic>, is_weakened: bool) -> Option<Tally> {
     let node = view.nodes.get(&id).filter(|node| is_running(node) && !node.is_byzantine)?;
     let context = TallyContext { view, id, node, focus, is_weakened };
-    if focus.is_none()
+    if matches!(focus, None | Some(Topic::Checkpoint))
         && let Some(tally) = context.fetched_state_tally()
     {
         return Some(tally);

@@ -119,7 +119,7 @@ impl Audit<'_> {
         self.check_subject(&tally, node, &case);
         self.check_numbers(&tally, node, &case);
         match node.status.detail.as_deref() {
-            _ if tally.standing == Standing::Reached("matches") => {
+            _ if tally.standing == Standing::Reached("same hash") => {
                 self.check_fetched_state(id, &tally, &case);
                 self.coverage.insert("fetched state".into());
             }
@@ -242,7 +242,7 @@ impl Audit<'_> {
                 assert_eq!(tally.subject, format!("checkpoint {}", replica.checkpoint.0), "{case}");
                 assert_eq!(counted(&tally.rows[0]), replica.checkpoint_signers, "{case}");
                 assert_eq!(
-                    tally.standing == Standing::Reached("stable"),
+                    matches!(tally.standing, Standing::Reached("stable" | "signed")),
                     replica.checkpoint == replica.stable,
                     "{case}"
                 );

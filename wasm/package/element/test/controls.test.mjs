@@ -3,7 +3,7 @@
 import { axe, expect, onScreens } from "../../../../tests/browser/fixtures.mjs";
 import { escaped, events, test } from "./pages.mjs";
 
-const SLIDER = `#: quorum-scope start=95ms panels="cluster logs" narrow-panels=cluster
+const SLIDER = `#: quorum-scope start=95ms panels="cluster logs" narrow-panels=ring
 #: slider Crashed nodes: 0 | [1] | 2
 #: outcome responses values
 #: 115ms n1 has appended the entry.   #: if 1

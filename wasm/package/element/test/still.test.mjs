@@ -49,7 +49,7 @@ onScreens([WIDE, LOW, ...PHONES], () => {
 for (const [target, click] of Object.entries({
   button: (page) => page.getByRole("button", { name: "Crash the leader" }).click(),
   // The pictures are in a closed shadow root, so this clicks where the leader is drawn.
-  node: (page) => page.mouse.click(929, 256),
+  node: (page) => page.mouse.click(585, 152),
 })) {
   test(`a click on the placeholder's ${target} is carried out once the cluster runs`, async ({ page }) => {
     await page.setViewportSize(WIDE.viewport);

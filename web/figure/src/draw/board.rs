@@ -1,16 +1,16 @@
-//! Draws the board: the tallies of all replicas, a table of accepted values, or a `chain` of blocks.
+//! Draws the board: the table of logs and votes, a table of accepted values, or a `chain` of blocks.
 //!
 //! The lab crate chooses the kind of board and its contents; this module is protocol-independent.
 
 use quorumscope_view::View;
 use quorumscope_view::step::Compared;
-use quorumscope_view::view_model::{self, Board, Cell, Table, VoteProgress};
+use quorumscope_view::view_model::{self, Board, Cell, Focus, Table, VoteProgress};
 
-use super::tally_board::TallyBoard;
+use super::logs::TableOptions;
 use super::text_fit::{MARGIN, SMALL, label, lines, scaled, small, wrap};
 use super::{chain, lanes, logs, wording};
 use crate::scene::geometry::Point;
-use crate::scene::layout::Size;
+use crate::scene::layout::{Size, Space};
 use crate::scene::names::{ShortNames, widest_node_name};
 use crate::shape::colour::{FOREGROUND, GOOD, LINE, MUTED};
 use crate::shape::{Selection, Shape, font, stroke, tint};
@@ -19,6 +19,8 @@ use crate::shape::{Selection, Shape, font, stroke, tint};
 const TABLE_COLUMN: f64 = 112.0;
 /// The width that the first column of that table has for an ID.
 const ID_WIDTH: f64 = 15.0;
+/// The font size of the table of votes, if its panel is wide enough.
+const VOTES_FONT_SIZE: f64 = 13.0;
 /// The scales at which a board is tried in a panel of fixed size, in order of preference.
 const SCALES: [f64; 5] = [1.0, 0.85, 0.7, 0.55, 0.4];
 
@@ -35,22 +37,28 @@ pub fn draw(
     let name_width = extra_name_width(view, width);
     let max_columns = (((width - name_width - 2.0 * MARGIN) / TABLE_COLUMN) as usize).saturating_sub(1).max(1);
     match view_model::board(view, max_columns)? {
-        Board::Tallies(replicas) => {
-            let board = TallyBoard::new(view, replicas, weakened, compared);
-            Some(board.draw_at_width(width, selection.and_then(Selection::node)))
+        Board::Tallies(_) => {
+            let unlimited = TableOptions::votes(view, Size { width, height: f64::INFINITY }, weakened);
+            let font_size = unlimited.space.font_size.min(VOTES_FONT_SIZE);
+            let mut options = TableOptions { space: Space { font_size, ..unlimited.space }, ..unlimited };
+            options.space.size.height = logs::preferred_height(view, &options);
+            let height = options.space.size.height;
+            Some((draw_votes(view, options, selection, compared), height))
         }
         Board::Table(table) => Some(draw_table(view, &table, width, max_columns)),
         Board::Tree(_) => Some(chain::draw(view, width)),
     }
 }
 
-/// Draws the board, scaled to fit `size`. Draws the logs instead if the protocol has no board.
+/// Draws the board, scaled to fit `size`. Draws the table of logs and votes if the protocol has no board.
 #[must_use]
 pub fn within(view: &View, size: Size, weakened: bool, compared: Option<&Compared>) -> Vec<Shape> {
     let is_table = match view_model::board(view, 1) {
-        Some(Board::Tallies(replicas)) => return TallyBoard::new(view, replicas, weakened, compared).draw_within(size),
+        Some(Board::Tallies(_)) | None => {
+            return draw_votes(view, TableOptions::votes(view, size, weakened), None, compared);
+        }
         Some(Board::Table(_)) => true,
-        Some(Board::Tree(_)) | None => false,
+        Some(Board::Tree(_)) => false,
     };
 
     // On a phone, shrink the board slightly so that two Paxos instances fit.
@@ -60,9 +68,7 @@ pub fn within(view: &View, size: Size, weakened: bool, compared: Option<&Compare
     let mut board = Vec::new();
     let mut board_scale = 1.0;
     for &scale in scales {
-        let Some((shapes, height)) = draw(view, size.width / scale, weakened, None, None) else {
-            return logs::draw(view, size, None, None);
-        };
+        let Some((shapes, height)) = draw(view, size.width / scale, weakened, None, None) else { break };
         board = shapes;
         board_scale = (size.height / height).min(scale);
         if height * scale <= size.height {
@@ -70,6 +76,20 @@ pub fn within(view: &View, size: Size, weakened: bool, compared: Option<&Compare
         }
     }
     scaled(board, Point::default(), board_scale)
+}
+
+fn draw_votes(
+    view: &View,
+    options: TableOptions,
+    selection: Option<Selection>,
+    compared: Option<&Compared>,
+) -> Vec<Shape> {
+    let options = TableOptions { focus: compared.and_then(|compared| Focus::of_rule(view, compared)), ..options };
+    let mut shapes = logs::draw(view, &options, None, selection);
+    if let Some(compared) = compared {
+        shapes.extend(logs::compared_frames(view, &options, None, compared));
+    }
+    shapes
 }
 
 /// Sets `text` as both the tooltip and the accessible name of `shape`.

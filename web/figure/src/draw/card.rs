@@ -109,14 +109,16 @@ impl CardPainter<'_> {
         let Bundle { display, label, .. } = bundle;
         let font_size = self.font_size();
         let colour = self.colour(bundle);
-        let style = CellStyle { term_word: self.details.terms.then(|| self.view.term_noun()), font_size };
+        let style = CellStyle::new(self.details.terms.then(|| self.view.term_noun()), font_size, self.layout.space);
 
-        let (mut shapes, size) = if display.snapshot.is_some()
-            && let Some(message) = self.view.messages.get(&bundle.keys[0])
-        {
-            let (block, size) = snapshot_card::draw(self.view, message, display, style, form == CardForm::DataOnly);
+        // The table shows what each replica reports. Two values on a card would look like rivals.
+        let is_in_table =
+            display.kind == MessageKind::ViewChange && self.details.table.is_some_and(|parts| parts.votes);
+        let (mut shapes, size) = if display.snapshot.is_some() {
+            let (block, size) =
+                snapshot_card::draw(self.view, (bundle.from, bundle.to), display, style, form == CardForm::DataOnly);
             (vec![block], size)
-        } else if label.values.is_empty() {
+        } else if label.values.is_empty() || is_in_table {
             let suffix = match &label.request {
                 Some(request) => format!(" {request}{count_text}"),
                 None => count_text.into(),
@@ -136,7 +138,7 @@ impl CardPainter<'_> {
 
         // A client's request needs no name, because its sender shows what it is.
         let is_self_evident = display.kind == MessageKind::ClientRequest && count_text.is_empty();
-        if bundle.carries_data() && form == CardForm::Named && !is_self_evident {
+        if bundle.carries_data() && form == CardForm::Named && !is_self_evident && !is_in_table {
             let name_font = font(SOFT, font_size).halo();
             let name = name_font.fit(&label.name, font_size * MAX_TEXT_WIDTH * 1.5) + count_text;
             let baseline = Point::new(0.0, -height / 2.0 - font_size * 0.35);
@@ -151,7 +153,7 @@ impl CardPainter<'_> {
     }
 
     fn font_size(self) -> f64 {
-        (self.layout.space.font_size * 0.9).max(10.0)
+        self.layout.space.text_size(0.9).max(10.0)
     }
 }
 

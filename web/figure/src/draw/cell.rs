@@ -1,18 +1,17 @@
-//! Draws a log entry and a snapshot. The log table, the tails beside the nodes and the messages share these drawings.
+//! Draws a log entry and a snapshot. The table and the messages share these drawings.
 //!
-//! An entry has the colour of its term, and fills as it becomes safer: it is dotted in memory, dashed until it is
-//! committed, and then solid. A cell that is high enough has two lines.
+//! An entry has the colour of its term, and fills as it becomes safer: it is dotted in memory, dashed on disk, outlined
+//! once it is prepared, and solid once it is committed. A cell that is high enough has two lines.
 
 use quorumscope_core::record::Endpoint;
-use quorumscope_core::types::LogIndex;
-use quorumscope_lab::state::MessageView;
 use quorumscope_view::View;
 use quorumscope_view::snapshots::SnapshotContents;
 use quorumscope_view::view_model::{MessageDisplay, ShownValue};
 
-use super::text_fit::{MIN_FONT_SIZE, first_fit, shrink_to_fit};
+use super::text_fit::{first_fit, shrink_to_fit};
 use super::{lanes, wording};
 use crate::scene::geometry::Point;
+use crate::scene::layout::Space;
 use crate::shape::colour::{BACKGROUND, SOFT};
 use crate::shape::{Colour, Font, Paint, Shape, fill, font, stroke, tint};
 
@@ -33,6 +32,10 @@ pub(super) type CellRect = (Point, (f64, f64));
 pub(super) enum EntryStage {
     InMemory,
     Uncommitted,
+    /// A quorum has voted for it.
+    Prepared,
+    /// A HotStuff replica is locked on it.
+    Locked,
     Committed,
 }
 
@@ -44,6 +47,8 @@ impl EntryStage {
             Self::Uncommitted => {
                 tint(hue, 0.14).stroke(hue, 1.4 * outline_scale).dashed(3.5 * outline_scale, 3.5 * outline_scale)
             }
+            Self::Prepared => tint(hue, 0.14).stroke(hue, 2.0 * outline_scale),
+            Self::Locked => tint(hue, 0.22).stroke(hue, 3.6 * outline_scale),
             Self::Committed => fill(hue).stroke(hue, 1.0),
         }
     }
@@ -56,9 +61,29 @@ pub(super) struct CellStyle {
     pub term_word: Option<&'static str>,
     /// The font size in pixels. A text shrinks if its cell is too narrow.
     pub font_size: f64,
+    /// The size below which no text shrinks, in pixels.
+    pub min_font_size: f64,
 }
 
 impl CellStyle {
+    /// The style for a picture in `space`.
+    pub fn new(term_word: Option<&'static str>, font_size: f64, space: Space) -> Self {
+        Self { term_word, font_size, min_font_size: space.min_font_size.min(font_size) }
+    }
+
+    fn shrunk(self, text: &str, font: Font, max_width: f64) -> Font {
+        Font { size: shrink_to_fit(text, font, max_width).size.max(self.min_font_size), ..font }
+    }
+
+    fn term_font_size(self) -> f64 {
+        (self.font_size * TERM_SCALE).max(self.min_font_size)
+    }
+
+    fn fitted_text(self, middle: Point, text: &str, font: Font, max_width: f64) -> Shape {
+        let font = self.shrunk(text, font, max_width);
+        centred_text(middle, font.fit(text, max_width), font)
+    }
+
     /// The width in pixels that `value` needs on one line.
     pub fn width(self, value: &ShownValue) -> f64 {
         let [_, term] = self.term_labels(value);
@@ -74,24 +99,26 @@ impl CellStyle {
     /// Like [`draw_entry`](Self::draw_entry), in the colour `hue`.
     pub fn draw_coloured_entry(self, hue: Colour, value: &ShownValue, stage: EntryStage, rect: CellRect) -> Shape {
         let mut shapes = vec![cell_box(rect, fill(BACKGROUND))];
-        shapes.extend(self.coloured_entry_parts(hue, value, stage, rect));
+        shapes.extend(self.entry_parts(hue, value, stage, rect));
         Shape::group(shapes).class("value").class_if(stage == EntryStage::Committed, "committed")
     }
 
-    /// Draws an entry's box, and its texts.
-    pub fn entry_parts(self, value: &ShownValue, stage: EntryStage, rect: CellRect) -> [Shape; 2] {
-        self.coloured_entry_parts(term_colour(value), value, stage, rect)
-    }
-
-    fn coloured_entry_parts(self, hue: Colour, value: &ShownValue, stage: EntryStage, rect: CellRect) -> [Shape; 2] {
+    /// Draws an entry's box in the colour `hue`, and its texts.
+    pub fn entry_parts(self, hue: Colour, value: &ShownValue, stage: EntryStage, rect: CellRect) -> [Shape; 2] {
         let (corner, (width, height)) = rect;
         let colour = if stage == EntryStage::Committed { BACKGROUND } else { hue };
         let padding = PADDING * self.font_size;
-        let [long_term, term] = self.term_labels(value);
+        let [long_term, mut term] = self.term_labels(value);
         let has_two_lines = height >= TWO_LINE_HEIGHT * self.font_size;
+        // The colour also shows the term, so a command takes its space before it is abbreviated.
+        let smallest_font = Font { size: self.min_font_size, ..self.value_font(value, colour) };
+        let command_width = smallest_font.width(&value.label) + padding * 1.5;
+        if shows_command(value) && !has_two_lines && command_width + self.term_width(&term) > width {
+            term.clear();
+        }
         let indent = if has_two_lines { 0.0 } else { self.term_width(&term) };
         let max_width = width - indent - padding * 1.5;
-        let value_font = shrink_to_fit(wording::cell_text(value), self.value_font(value, colour), max_width);
+        let value_font = self.shrunk(wording::cell_text(value), self.value_font(value, colour), max_width);
         let text = if shows_command(value) {
             value_font.fit_value(&value.label, max_width)
         } else {
@@ -101,12 +128,12 @@ impl CellStyle {
         let middle = corner.moved(width / 2.0, height / 2.0);
         let term_font = font(colour, self.font_size);
         let term = if text.is_empty() {
-            fitted_text(middle, &term, term_font.bold(), width - 2.0)
+            self.fitted_text(middle, &term, term_font.bold(), width - 2.0)
         } else if has_two_lines {
             let term = if term_font.width(&long_term) <= width * 0.75 { long_term } else { term };
-            fitted_text(middle.moved(0.0, -height * 0.19), &term, term_font, max_width)
+            self.fitted_text(middle.moved(0.0, -height * 0.19), &term, term_font, max_width)
         } else {
-            let size = (self.font_size * TERM_SCALE).max(self.font_size.min(MIN_FONT_SIZE));
+            let size = self.term_font_size();
             centred_text(corner.moved(f64::midpoint(indent, padding), height / 2.0), term, font(colour, size))
         };
         let value_position = middle.moved(indent / 2.0, if has_two_lines { height * 0.19 } else { 0.0 });
@@ -116,7 +143,7 @@ impl CellStyle {
 
     /// The font of a snapshot's title.
     pub fn snapshot_title_font(self) -> Font {
-        font(BACKGROUND, (self.font_size * TERM_SCALE).max(self.font_size.min(10.0)))
+        font(BACKGROUND, self.term_font_size().max(self.font_size.min(10.0)))
     }
 
     /// Draws a snapshot with as much of its state as fits. `titles` are its names, longest first.
@@ -132,13 +159,14 @@ impl CellStyle {
         let max_state_width = if has_two_lines {
             max_width
         } else {
-            max_width - title_font.width(&title(max_width / 2.0)) - self.font_size / 2.0
+            let shortest_title = titles.iter().map(|title| title_font.width(title)).fold(max_width, f64::min);
+            max_width - shortest_title - self.font_size / 2.0
         };
         let state = match contents {
             Some(contents) => first_fit(wording::snapshot_states(contents), smallest_font, max_state_width),
             None => String::new(),
         };
-        let state_font = shrink_to_fit(&state, bold_font, max_state_width);
+        let state_font = self.shrunk(&state, bold_font, max_state_width);
 
         let mut shapes = vec![cell_box(rect, fill(SOFT).stroke(BACKGROUND, 1.0))];
         if state.is_empty() {
@@ -156,22 +184,6 @@ impl CellStyle {
         Shape::group(shapes).test("snapshot-block")
     }
 
-    /// Draws a snapshot that ends at `last_index` in a cell with one line: `1–16: x=6 y=7`.
-    pub fn draw_snapshot_line(
-        self,
-        last_index: LogIndex,
-        contents: Option<&SnapshotContents>,
-        rect: CellRect,
-    ) -> Shape {
-        let (corner, (width, height)) = rect;
-        let max_width = width - PADDING * self.font_size;
-        let bold_font = font(BACKGROUND, self.font_size).bold();
-        let smallest_font = Font { size: (self.font_size * TERM_SCALE).max(MIN_FONT_SIZE), ..bold_font };
-        let text = first_fit(wording::snapshot_lines(last_index, contents), smallest_font, max_width);
-        let line = fitted_text(corner.moved(width / 2.0, height / 2.0), &text, bold_font, max_width);
-        Shape::group(vec![cell_box(rect, fill(SOFT).stroke(BACKGROUND, 1.0)), line]).test("snapshot-block")
-    }
-
     /// The term in a long and a short form: `term 3` and `t3`.
     fn term_labels(self, value: &ShownValue) -> [String; 2] {
         match (self.term_word, value.term) {
@@ -182,7 +194,7 @@ impl CellStyle {
 
     /// The width in pixels that `term` takes from a cell with one line.
     fn term_width(self, term: &str) -> f64 {
-        if term.is_empty() { 0.0 } else { (font(SOFT, TERM_SCALE).width(term) + PADDING) * self.font_size }
+        if term.is_empty() { 0.0 } else { font(SOFT, self.term_font_size()).width(term) + PADDING * self.font_size }
     }
 
     /// Only the first copy of a client's command is bold.
@@ -192,18 +204,18 @@ impl CellStyle {
 }
 
 fn shows_command(value: &ShownValue) -> bool {
-    value.client.is_some() && value.retries == 0
+    value.client.is_some() && !value.is_retry
 }
 
 /// The name and the state of the snapshot in a message. A Byzantine sender may have sent any data under the digest.
 pub(super) fn carried_snapshot<'a>(
     view: &'a View,
-    message: &MessageView,
+    sender: Endpoint,
     display: &MessageDisplay,
 ) -> (&'static str, Option<&'a SnapshotContents>) {
     let is_whole = display.chunk.is_some_and(|chunk| chunk.bytes >= chunk.total);
     let title = if is_whole { wording::SNAPSHOT } else { wording::SNAPSHOT_PART };
-    if is_byzantine(view, message.from) {
+    if is_byzantine(view, sender) {
         return (title, None);
     }
     (title, display.snapshot.and_then(|digest| view.snapshots.contents(digest)))
@@ -227,11 +239,6 @@ pub(super) fn cell_box((corner, size): CellRect, paint: Paint) -> Shape {
 /// The factor by which the outline of a cell of this size, in pixels, is thicker than that of a small one.
 pub(super) fn outline_scale((width, height): (f64, f64)) -> f64 {
     (height / 41.0).min(width / 70.0).clamp(1.0, 1.7)
-}
-
-fn fitted_text(middle: Point, text: &str, font: Font, max_width: f64) -> Shape {
-    let font = shrink_to_fit(text, font, max_width);
-    centred_text(middle, font.fit(text, max_width), font)
 }
 
 fn centred_text(middle: Point, text: String, font: Font) -> Shape {

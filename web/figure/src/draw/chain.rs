@@ -27,7 +27,7 @@ const MAX_VIEWS: usize = 12;
 pub(super) fn draw(view: &View, width: f64) -> (Vec<Shape>, f64) {
     let (mut shapes, height) = without_legend(view, width);
     let arrow = Shape::group(draw_arrow(Point::new(7.0, 0.0), Point::new(-6.0, 0.0)));
-    shapes.push(legend(vec![(Some(arrow), wording::QC_LEGEND)], (MARGIN, height), width, 1));
+    shapes.push(legend(vec![(Some(arrow), wording::QC_LEGEND)], (MARGIN, height), (width, 1), SMALL));
     (shapes, height + LEADING + 4.0)
 }
 
@@ -111,7 +111,7 @@ fn draw_block(block: &Block, is_locked: bool, corner: Point, grid: &Grid, voter_
         (wording::COMMITTED, FOREGROUND, fill(hue).stroke(hue, 1.6), &block.committed[..])
     } else if is_locked {
         (wording::LOCKED, FOREGROUND, tint(hue, 0.3).stroke(hue, 3.2), &block.locked[..])
-    } else if block.certified {
+    } else if !block.certified.is_empty() {
         (wording::PREPARED, SOFT, tint(hue, 0.12).stroke(hue, 1.6), &block.high[..])
     } else {
         (wording::PROPOSED, MUTED, stroke(hue, 1.4).dashed(4.0, 4.0), &[][..])

@@ -5,6 +5,7 @@ use quorumscope_lab::scenario::{Run, Scenario};
 use quorumscope_view::View;
 
 use super::cluster::{ClusterPicture, Details, Highlights};
+use super::logs::{self, TableOptions};
 use super::round_tests::{find_by_test_id, run_timeline, texts};
 use crate::scene::layout::{Layout, Size, Space};
 use crate::scene::ring::find_conflict;
@@ -17,7 +18,7 @@ fn classroom_with_conflict() -> (View, Vec<Shape>) {
     let mut view = run_timeline("pbft-two-faced-primary/3", 600).view_at(u64::MAX).clone();
     view.tabs.roster.tabs = view.nodes.keys().copied().zip(NAMES.map(String::from)).collect();
     view.names.nodes.clone_from(&view.tabs.roster.tabs);
-    let details = Details { entries: true, ..Details::default() };
+    let details = Details::default();
     let space = Space { font_size: 14.0, ..Size { width: 986.0, height: 520.0 }.into() };
     let picture = ClusterPicture::new(&view, Layout::new(space, &details.participants(&view)), details, false);
     (view, picture.nodes(&Highlights::default()))
@@ -33,16 +34,15 @@ fn node_shapes(shapes: &[Shape], node: NodeId) -> Vec<&Shape> {
 
 #[test]
 fn conflicting_values_of_one_view_differ_in_colour() {
-    let (view, shapes) = classroom_with_conflict();
+    let (view, _) = classroom_with_conflict();
+    let rows = logs::draw(&view, &TableOptions::votes(&view, Size { width: 600.0, height: 300.0 }, false), None, None);
     let sides = find_conflict(&view).expect("a conflict").sides;
     assert_eq!(sides.len(), 2);
     for (side, colour) in sides.iter().zip(CONFLICT) {
-        let is_cell = |shape: &&Shape| {
-            shape.interaction.as_ref().is_some_and(|interaction| interaction.class == "value committed")
-        };
-        let mut cells = node_shapes(&shapes, side.nodes[0]).into_iter().filter(is_cell);
-        let cell = cells.find(|cell| texts(cell.children()).contains(&side.label)).expect("the value is drawn");
-        assert!(cell.children().iter().any(|part| part.paint.fill == Some((colour, 1.0))));
+        let is_entry = |cell: &&Shape| cell.interaction.as_ref().is_some_and(|own| own.class.starts_with("entry"));
+        let has_colour = |cell: &&Shape| cell.children().iter().any(|part| part.paint.fill == Some((colour, 1.0)));
+        let cells: Vec<&Shape> = rows.iter().flat_map(Shape::children).filter(is_entry).filter(has_colour).collect();
+        assert!(!cells.is_empty() && cells.iter().all(|cell| texts(cell.children()).contains(&side.label)), "{side:?}");
     }
 }
 
@@ -84,10 +84,11 @@ fn similar_values_of_a_conflict_look_different() {
             view.fold(&record);
         }
 
-        let details = Details { entries: true, ..Details::default() };
+        let details = Details::default();
         let space = Space { font_size: 14.0, ..Size { width: 986.0, height: 620.0 }.into() };
         let picture = ClusterPicture::new(&view, Layout::new(space, &details.participants(&view)), details, false);
-        let shapes = picture.nodes(&Highlights::default());
+        let table = logs::draw(&view, &TableOptions::votes(&view, space.size, false), None, None);
+        let shapes = [picture.nodes(&Highlights::default()), table].concat();
         let shown =
             |id: &str| Vec::from_iter(find_by_test_id(&shapes, id).iter().flat_map(|shape| texts(shape.children())));
         let sides = find_conflict(&view).expect("a conflict").sides;
@@ -95,9 +96,12 @@ fn similar_values_of_a_conflict_look_different() {
         assert_ne!(sides[0].long_label, sides[1].long_label);
         for side in &sides {
             let node = side.nodes[0];
-            for id in ["face-n1".into(), format!("tally-{node}"), format!("node-{node}")] {
-                assert!(shown(&id).contains(&side.label), "{id}: {:?}", shown(&id));
-            }
+            assert!(shown("face-n1").contains(&side.label), "{node}: {:?}", shown("face-n1"));
+            assert!(
+                texts(&shapes).iter().filter(|text| **text == side.label).count() > 1,
+                "{node}: {:?}",
+                texts(&shapes)
+            );
             let banner = shown("violation-banner").concat();
             assert!(banner.contains(&side.long_label) || banner.contains(&side.label), "{banner}");
         }

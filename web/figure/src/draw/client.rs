@@ -8,7 +8,7 @@ use quorumscope_view::view_model::{self, Glyph, RequestStatus};
 
 use super::cluster::Details;
 use crate::scene::geometry::Point;
-use crate::scene::layout::{Layout, NARROW, client_font};
+use crate::scene::layout::{Layout, client_font};
 use crate::scene::names::{FittedName, LINE_HEIGHT};
 use crate::scene::occupancy::Occupancy;
 use crate::scene::stale_read::StaleRead;
@@ -30,7 +30,7 @@ fn name_label(id: ClientId, center: Point, layout: &Layout, details: Details) ->
         let baseline_of = |index: usize| baseline.moved(0.0, index as f64 * font.size * LINE_HEIGHT);
         return (lines.iter().enumerate().map(|(index, line)| (baseline_of(index), line.clone())).collect(), *font);
     }
-    let shows_id = details.client_ids && layout.space.size.width >= NARROW;
+    let shows_id = details.client_ids && !layout.space.is_narrow();
     let text = match Names::NONE.client_name(id) {
         Some(name) if shows_id => format!("{name} ({id})"),
         Some(name) => name.into(),
@@ -110,7 +110,7 @@ fn draw_bubble(
     occupancy: &mut Occupancy,
 ) -> Option<Shape> {
     let size = layout.space.size;
-    let font_size = (layout.space.font_size * 0.9).max(10.5);
+    let font_size = layout.space.text_size(0.9).max(10.5);
     let (sign, state_colour) = match status.glyph {
         // A read can succeed and still return a stale value, so its result gets no check mark.
         Some(Glyph::Plus) if status.is_read => ("", FOREGROUND),
@@ -140,7 +140,7 @@ fn draw_bubble(
     let (_, reserved_bottom) = layout.space.reserved;
     let picture =
         Bounds { from: Point::new(0.0, layout.area.from.y), to: Point::new(size.width, size.height - reserved_bottom) };
-    let corners = if size.width < NARROW { [corner_beside, corner_above] } else { [corner_above, corner_beside] };
+    let corners = if layout.space.is_narrow() { [corner_beside, corner_above] } else { [corner_above, corner_beside] };
     let candidates = corners.map(|corner| Bounds::new(corner, width, height));
     let bounds = candidates.into_iter().find(|bounds| occupancy.is_free(*bounds, picture))?;
     occupancy.boxes.push(bounds);

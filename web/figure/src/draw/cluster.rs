@@ -11,8 +11,6 @@ use quorumscope_view::causes::committed::CommitSupport;
 
 pub use super::details::Details;
 use super::labels::{LabelContent, NodeLabel};
-use super::log_tail::LogTailRows;
-use super::node_tallies::NodeTallies;
 use super::traffic::LabelHistory;
 use super::{client, faces, failure, labels, node, node_set, slow_disk, violation, zones};
 use crate::scene::bundle::{self, Bundle};
@@ -35,6 +33,8 @@ pub struct Highlights {
     pub chosen: Vec<NodeId>,
     /// The glossary word for the term shown inside each node, and the element id of its definition.
     pub term: Option<(String, String)>,
+    /// The nodes that the current step names. If there are any, the others recede.
+    pub named: Vec<NodeId>,
 }
 
 /// The fully laid out cluster between two events.
@@ -45,11 +45,10 @@ pub struct ClusterPicture {
     /// The optional elements to show.
     pub details: Details,
     pub(super) occupancy: Occupancy,
-    pub(super) tallies: NodeTallies,
     pub(super) bundles: Vec<Bundle>,
     /// The message labels of the previous frame. Replace it with that of the previous picture during playback.
     pub label_history: LabelHistory,
-    /// The routes of messages, which avoid the nodes' labels and logs.
+    /// The routes of messages, which avoid the nodes' labels.
     pub routes: Routes,
     names: Names,
     nodes: Vec<(NodeShape, Vec<Shape>)>,
@@ -80,22 +79,8 @@ impl ClusterPicture {
     /// Places the labels of `view`. `weakened` means that quorums are one vote too small.
     #[must_use]
     pub fn new(view: &View, layout: Layout, details: Details, weakened: bool) -> Self {
-        let picture = Self::arranged(view, layout, details, weakened, details.entries);
-        // The table of a new view is the subject while it lasts, so the logs make way for it in a small picture.
-        if details.entries && picture.tallies.lacks_table {
-            let without_logs = Self::arranged(view, picture.layout.clone(), details, weakened, false);
-            if !without_logs.tallies.lacks_table {
-                return without_logs;
-            }
-        }
-        picture
-    }
-
-    /// Like [`new`](Self::new). The labels end with the nodes' logs only if `has_logs` is true.
-    fn arranged(view: &View, layout: Layout, details: Details, weakened: bool, has_logs: bool) -> Self {
         let shapes = ring::nodes(view, &layout);
         let fixed_space = fixed_occupancy(&shapes, &layout, details);
-        let logs = has_logs.then(|| LogTailRows::new(view, details));
         let stale = details.stale_read(view);
         let place_labels = |has_notes: bool, has_requests: bool| {
             let mut occupancy = fixed_space.clone();
@@ -104,7 +89,7 @@ impl ClusterPicture {
             } else {
                 Vec::new()
             };
-            let content = LabelContent { details, has_notes, logs: logs.as_ref() };
+            let content = LabelContent { details, has_notes };
             let mut labels = Vec::new();
             for shape in &shapes {
                 labels.push(labels::place_node_label(view, shape, &layout, content, &mut occupancy));
@@ -112,9 +97,15 @@ impl ClusterPicture {
             PlacedLabels { labels, requests, occupancy }
         };
 
-        // If a label does not fit, omit the clients' requests, and then the notes of all nodes.
+        // If a label does not fit, omit the clients' requests, and then the notes of all nodes. A table has
+        // most of what the labels say, but not a request that has reached no log.
+        let fallbacks: &[(bool, bool)] = if details.table.is_some() && view.violations.is_empty() {
+            &[(false, true)]
+        } else {
+            &[(true, false), (false, true), (false, false)]
+        };
         let mut placed = place_labels(true, true);
-        for (has_notes, has_requests) in [(true, false), (false, true), (false, false)] {
+        for &(has_notes, has_requests) in fallbacks {
             if placed.labels.iter().all(|label| label.is_complete) {
                 break;
             }
@@ -136,9 +127,6 @@ impl ClusterPicture {
             if details.quorums { node_set::draw(view, &layout, details, &mut occupancy) } else { Layers::default() };
         let faces = faces::draw(view, &layout, details, &mut occupancy);
         let failures = failure::draw(view, &layout, &boxes, &mut occupancy);
-        let tallies = NodeTallies::new(view, &layout, details, weakened, &mut occupancy);
-        let tally_layers = tallies.layers();
-        boxes.extend(&tallies.boxes);
         let routes = Routes::new(boxes);
         Self {
             bundles: bundle::in_flight(view),
@@ -148,12 +136,11 @@ impl ClusterPicture {
             nodes: shapes.into_iter().zip(labels.into_iter().map(|label| label.shapes)).collect(),
             quorum_checks: layout.sides.iter().map(|side| sides::check_quorum(view, &side.nodes, weakened)).collect(),
             has_captions: details.commits || !weakened,
-            below: [sets.below, tally_layers.below, failures.below, violation.below].concat(),
-            above: [requests, faces, tally_layers.above, sets.above, failures.above, violation.above].concat(),
+            below: [sets.below, failures.below, violation.below].concat(),
+            above: [requests, faces, sets.above, failures.above, violation.above].concat(),
             layout,
             details,
             occupancy,
-            tallies,
         }
     }
 
@@ -236,7 +223,7 @@ impl ClusterPicture {
         let mut captions = Vec::new();
         if layout.transition_progress >= 1.0 && self.has_captions {
             for (side, quorum_check) in layout.sides.iter().zip(&self.quorum_checks) {
-                captions.push(labels::draw_side_caption(side, quorum_check, layout.space.font_size));
+                captions.push(labels::draw_side_caption(side, quorum_check, layout.space));
             }
         }
         shapes.push(Shape::group(captions).key("sides"));
@@ -264,20 +251,14 @@ impl ClusterPicture {
         Shape::group(copies.collect()).class("copies").with_motion(Motion::Opacity(opacity))
     }
 
-    /// Draws the nodes whose copies or votes have just committed an entry, as one set.
-    #[must_use]
-    pub fn commit_quorum(&self, supporters: &[NodeId], opacity: f64) -> Option<Shape> {
-        if self.details.quorums || self.layout.banner.is_some() {
-            return None;
-        }
-        Some(node_set::hull(supporters, &self.layout, GOOD, 0).with_motion(Motion::Opacity(opacity)))
-    }
-
     /// Draws a brief commit notice among `supporters`. Returns `None` if its text does not fit, and after a violation,
-    /// which must not look like a success.
+    /// which must not look like a success. A table shows commits itself.
     #[must_use]
     pub fn commit_notice(&self, [title, support]: [&str; 2], supporters: &[NodeId], opacity: f64) -> Option<Shape> {
         let Layout { area, space, banner: None, .. } = self.layout else { return None };
+        if self.details.table.is_some_and(|parts| parts.logs) {
+            return None;
+        }
         let middle = match supporters.first() {
             Some(node) => {
                 let (_, centroid) = self.layout.group_region(*node);
@@ -285,7 +266,7 @@ impl ClusterPicture {
             }
             None => area.center(),
         };
-        let text_font = font(GOOD, space.font_size * 0.95).bold();
+        let text_font = font(GOOD, space.text_size(0.95)).bold();
         let width = text_font.width(title).max(text_font.width(support));
         let height = text_font.size * 2.5;
 

@@ -25,11 +25,10 @@ impl ClusterPicture {
         ]
     }
 
-    /// Draws a tag on each node whose vote or entry the rule reads, and marks their seats in the tally. The logs
-    /// may be hidden, or show only their ends.
+    /// Draws a tag on each node whose vote or entry the rule reads, because the table may be hidden.
     #[must_use]
     pub fn compared_tags(&self, view: &View, compared: &Compared) -> Vec<Shape> {
-        let mut tags = self.tallies.compared_seats(compared);
+        let mut tags = Vec::new();
         for (node, node_view) in view.nodes.iter() {
             let entries = compared.entries.iter().find(|entries| entries.node == *node);
             if let Some(ComparedEntries { first, last, .. }) = entries {
@@ -49,7 +48,7 @@ impl ClusterPicture {
     }
 
     fn draw_tag(&self, node: NodeId, text: String, colour: Colour, test_id: &str) -> Option<Shape> {
-        let font = font(BACKGROUND, (self.layout.space.font_size * 0.9).max(SMALL)).bold();
+        let font = font(BACKGROUND, self.layout.space.text_size(0.9).max(SMALL)).bold();
         let width = font.width(&text) + font.size;
         let height = font.size * 1.5;
         // The term of a small node reaches almost to its edge.

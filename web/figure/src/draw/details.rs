@@ -4,6 +4,7 @@ use quorumscope_core::record::Names;
 use quorumscope_core::types::Term;
 use quorumscope_view::View;
 
+use super::logs::TableParts;
 use crate::scene::layout::{Banner, Participants};
 use crate::scene::names::Abbreviations;
 use crate::scene::ring::{self, hue_in};
@@ -11,15 +12,18 @@ use crate::scene::stale_read::{self, StaleRead};
 use crate::shape::Colour;
 use crate::shape::colour::{SOFT, TERMS};
 
-/// The optional elements of the picture, which a lesson can show or hide. The default is what the web app shows.
+/// The optional elements of the picture, which a lesson can show or hide. The default is the ring of the
+/// Laboratory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Details {
     /// The term of each node, as a number and a hue. Without it, all terms have one hue.
     pub terms: bool,
     /// Crowns and role names. A node that is down is always marked as such.
     pub roles: bool,
-    /// The votes that each node has counted, beside the node.
-    pub tallies: bool,
+    /// The table of logs and votes, beside the ring or below it.
+    pub table: Option<TableParts>,
+    /// The state that the protocol shows beside each node, such as an acceptor's promise.
+    pub notes: bool,
     /// The timers.
     pub timers: bool,
     /// A disk on each node that is writing. A slow disk is a fault, and is always shown.
@@ -33,8 +37,6 @@ pub struct Details {
     /// Facts known to the checkers but not to the nodes: commits, conflicting entries, and quorums weakened by a
     /// disabled rule.
     pub commits: bool,
-    /// The end of each node's log, next to the node.
-    pub entries: bool,
     /// The nodes that back a value or a leader, as sets with their overlap.
     pub quorums: bool,
     /// A client's ID after its name, for reading the picture beside events or a scenario, which use IDs.
@@ -58,14 +60,14 @@ impl Default for Details {
         Self {
             terms: true,
             roles: true,
-            tallies: true,
+            table: None,
+            notes: true,
             timers: true,
             disks: true,
             clients: true,
             heartbeats: true,
             values: false,
             commits: true,
-            entries: false,
             quorums: false,
             client_ids: false,
             stale_reads: true,
@@ -85,7 +87,6 @@ impl Details {
         Self {
             terms: shows("terms"),
             roles: shows("roles"),
-            tallies: shows("roles"),
             timers: shows("timers"),
             disks: shows("disks"),
             clients: shows("clients"),
@@ -93,7 +94,6 @@ impl Details {
             values: shows("values"),
             commits: shows("commits"),
             legend: shows("legend"),
-            entries: shows("entries"),
             quorums: shows("quorums"),
             actions: false,
             controls: false,
@@ -105,9 +105,9 @@ impl Details {
     /// Returns the nodes and clients of `view` that need to be laid out.
     #[must_use]
     pub fn participants(self, view: &View) -> Participants {
-        let note_count = view.nodes.values().next().map_or(0, |node| view.notes(node).len());
-        // A log is two lines high, and replaces the notes.
-        let mut label_lines = if self.entries { 3 } else { 1 + note_count };
+        let note_count = view.nodes.values().next().filter(|_| self.notes).map_or(0, |node| view.notes(node).len());
+        // The table takes the space of the roles. Only an unusual one is labelled, if there is space for it.
+        let mut label_lines = if self.table.is_some() && note_count == 0 { 0 } else { 1 + note_count };
         if self.values {
             label_lines += 1;
         }
@@ -129,7 +129,14 @@ impl Details {
         } else {
             None
         };
-        Participants { groups: ring::groups(view), clients, label_lines, has_logs: self.entries, banner, names }
+        Participants {
+            groups: ring::groups(view),
+            clients,
+            label_lines,
+            has_table: self.table.is_some(),
+            banner,
+            names,
+        }
     }
 
     fn shows_violation(self, view: &View) -> bool {

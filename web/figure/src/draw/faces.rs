@@ -13,7 +13,7 @@ use super::cluster::Details;
 use super::text_fit::label;
 use super::wording;
 use crate::scene::geometry::Point;
-use crate::scene::layout::{Layout, NARROW, RIM_WIDTH};
+use crate::scene::layout::{Layout, RIM_WIDTH};
 use crate::scene::names::ShortNames;
 use crate::scene::occupancy::{Occupancy, PlacementRequest};
 use crate::scene::ring;
@@ -74,7 +74,7 @@ pub(super) fn draw(view: &View, layout: &Layout, details: Details, occupancy: &m
 
 /// The names of the nodes, or else their IDs if a face would be too wide. A node shows its ID in its circle.
 fn fitting_names(view: &View, faces: &[Face], layout: &Layout) -> ShortNames {
-    let max_chars = if layout.space.size.width < NARROW { 10 } else { 22 };
+    let max_chars = if layout.space.is_narrow() { 10 } else { 22 };
     let names = ShortNames::new(view, MAX_NAME_WIDTH);
     let fits = |face: &Face| names.list(&face.recipients).chars().count() <= max_chars;
     if faces.iter().all(fits) { names } else { ShortNames::default() }
@@ -90,8 +90,8 @@ fn draw_face(
     layout: &Layout,
     occupancy: &mut Occupancy,
 ) -> Option<Shape> {
-    let font_size = layout.space.font_size * if is_small { SMALL_TEXT_SCALE } else { TEXT_SCALE };
-    let style = CellStyle { term_word: None, font_size };
+    let font_size = layout.space.text_size(if is_small { SMALL_TEXT_SCALE } else { TEXT_SCALE });
+    let style = CellStyle::new(None, font_size, layout.space);
     let value = ShownValue { label: face.label.clone(), ..ShownValue::default() };
     let cell_width = style.width(&value) + font_size;
     let cell_height = font_size * CELL_HEIGHT;

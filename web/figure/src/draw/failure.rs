@@ -60,7 +60,7 @@ fn draw_callout(
     const MAX_NAME_WIDTH: f64 = 7.0;
     let short_title = format!("{} {}", ShortNames::new(view, MAX_NAME_WIDTH).list(&failure.nodes), failure.predicate);
     for (title, scale) in [(title(failure, &view.names), 1.1), (short_title, 0.85)] {
-        let font_size = layout.space.font_size * scale;
+        let font_size = layout.space.text_size(scale);
         let title_font = font(BAD, font_size).bold();
         let reason_font = font(FOREGROUND, font_size);
         let text_width = title_font.width(&title).max(reason_font.width(&failure.reason));

@@ -140,6 +140,17 @@ impl LabelPlan<'_> {
         }
     }
 
+    /// Finds and reserves a space for the label of a bundle that has arrived, in the middle of its `lane`.
+    pub fn place_at_rest(&mut self, bundle: &Bundle, lane: &Lane) -> Option<PlacedLabel> {
+        let progress = 0.5;
+        let position = lane.point_at(progress);
+        let moving =
+            MovingBundle { bundle, key: bundle.keys[0], selected: None, lane: *lane, progress, position, label: None };
+        let forms: &[CardForm] =
+            if bundle.carries_data() { &[CardForm::Named, CardForm::DataOnly] } else { &[CardForm::Named] };
+        forms.iter().find_map(|form| self.place(&moving, *form, None))
+    }
+
     /// Moves each of `dots` that lies under one of `labels` to a free space nearby.
     pub fn expose_dots(&mut self, dots: &mut [MovingBundle<'_>], labels: &[Shape]) {
         let side = self.painter.dot_target_size();

@@ -10,10 +10,11 @@ use quorumscope_view::machine_state::replay_node_state;
 use quorumscope_view::view_model::RingStyle;
 
 use super::cluster::Details;
-use super::log_tail::LogTailRows;
+use super::text_fit::first_fit;
+use super::wording;
 use super::{names, node};
 use crate::scene::geometry::Point;
-use crate::scene::layout::{Anchor, Layout, NARROW, PartitionSide, PlacedName, RIM_WIDTH, Space};
+use crate::scene::layout::{Anchor, Layout, PartitionSide, PlacedName, RIM_WIDTH, Space};
 use crate::scene::occupancy::{Occupancy, PlacementRequest};
 use crate::scene::ring::NodeShape;
 use crate::scene::sides::QuorumCheck;
@@ -29,9 +30,6 @@ const MIN_SCALE: f64 = 0.78;
 /// The maximum number of state machine values shown next to a node.
 const MAX_VALUES: usize = 2;
 
-/// In a ring of more browser tabs, names and logs only fit radially outside their nodes.
-const MAX_CENTRED_TABS: usize = 5;
-
 #[derive(Clone)]
 struct LabelLine {
     text: String,
@@ -44,17 +42,15 @@ pub(super) struct NodeLabel {
     pub shapes: Vec<Shape>,
     /// The space that the label occupies in the picture.
     pub bounds: Option<Bounds>,
-    /// Whether the role, the notes and the log have found space.
+    /// Whether the role and the notes have found space.
     pub is_complete: bool,
 }
 
 /// The optional parts of a node's label.
 #[derive(Clone, Copy)]
-pub(super) struct LabelContent<'a> {
+pub(super) struct LabelContent {
     pub details: Details,
     pub has_notes: bool,
-    /// The log tails, if each label ends with one.
-    pub logs: Option<&'a LogTailRows>,
 }
 
 /// One way to lay out a label.
@@ -94,16 +90,17 @@ pub(super) fn place_node_label(
     view: &View,
     shape: &NodeShape,
     layout: &Layout,
-    content: LabelContent<'_>,
+    content: LabelContent,
     occupancy: &mut Occupancy,
 ) -> NodeLabel {
-    let logs = content.logs;
     let lines = shown_lines(view, shape, layout, content);
     let center = match layout.final_position(shape.id) {
-        Some(center) if !lines.is_empty() || logs.is_some() => center,
+        Some(center) if !lines.is_empty() => center,
         Some(_) | None => return NodeLabel { shapes: Vec::new(), bounds: None, is_complete: true },
     };
-    let request = placement_request(view, shape, layout, center, logs.is_some());
+    let (region, ring_center) = layout.group_region(shape.id);
+    let distance = layout.radius + RIM_WIDTH + 1.0;
+    let request = PlacementRequest { center, distance, ring_center, region, may_face_inward: false };
 
     let name = layout.node_name(shape.id).map(|name| name.bounds(center));
     // Zones are close together, and a label in another one would seem to belong there.
@@ -112,27 +109,26 @@ pub(super) fn place_node_label(
     let placements: &[Placement] =
         if has_cell { &[Placement::InCell, Placement::Beside] } else { &[Placement::Beside] };
 
-    // A role must not look more important than the name above it. A log needs its size.
+    // A role must not look more important than the name above it.
     let max_font_size = match layout.node_name(shape.id) {
-        Some(PlacedName { name, .. }) if logs.is_none() => name.font.size.max(layout.space.font_size * MIN_SCALE),
-        Some(_) | None => f64::INFINITY,
+        Some(PlacedName { name, .. }) => name.font.size.max(layout.space.text_size(MIN_SCALE)),
+        None => f64::INFINITY,
     };
 
-    // Omit the last line only after every form has failed. A log may stand alone.
-    let min_lines = if logs.is_some() { 0 } else { 1 };
-    for line_count in (min_lines..=lines.len()).rev() {
+    // Omit the last line only after every form has failed.
+    for line_count in (1..=lines.len()).rev() {
         let (kept, omitted) = lines.split_at(line_count);
         let attempts = placements.iter().flat_map(|placement| FORMS.map(|form| (*placement, form)));
         for (placement, LabelForm { may_face_inward, wrap, scale }) in attempts {
-            let font_size = layout.space.font_size * scale;
+            let font_size = layout.space.text_size(scale);
             if font_size > max_font_size {
                 continue;
             }
-            let (log_width, log_height) = logs.map_or((0.0, 0.0), |logs| logs.size(font_size));
+            let scale = font_size / layout.space.font_size;
             let wrapped_lines: Vec<LabelLine> =
                 kept.iter().flat_map(|line| line.scaled_and_wrapped(wrap, scale)).collect();
-            let width = wrapped_lines.iter().map(|line| line.font.width(&line.text)).fold(log_width, f64::max);
-            let height = wrapped_lines.iter().map(|line| line.font.size * LINE_HEIGHT).sum::<f64>() + log_height;
+            let width = wrapped_lines.iter().map(|line| line.font.width(&line.text)).fold(0.0, f64::max);
+            let height = wrapped_lines.iter().map(|line| line.font.size * LINE_HEIGHT).sum::<f64>();
             let bounds = match placement {
                 Placement::InCell => Some(cell_bounds(center, name, layout, (width, height)))
                     .filter(|bounds| occupancy.is_free(*bounds, request.region)),
@@ -143,12 +139,7 @@ pub(super) fn place_node_label(
             let Some(bounds) = bounds else { continue };
 
             occupancy.boxes.push(bounds);
-            let mut shapes = draw_lines(wrapped_lines, bounds, center, shape, layout);
-            if let Some(logs) = logs {
-                let corner =
-                    Point::new(bounds.center().x - log_width / 2.0 - center.x, bounds.to.y - log_height - center.y);
-                shapes.push(logs.draw(shape.id, corner, font_size));
-            }
+            let shapes = draw_lines(wrapped_lines, bounds, center, shape, layout);
             let is_complete = omitted.iter().all(|line| line.class == "role value");
             return NodeLabel { shapes, bounds: Some(bounds), is_complete };
         }
@@ -177,15 +168,16 @@ pub(super) fn draw_name(shape: &NodeShape, layout: &Layout) -> Option<Shape> {
 }
 
 /// The lines of a node's label, after the name of its browser tab if it has one.
-fn shown_lines(view: &View, shape: &NodeShape, layout: &Layout, content: LabelContent<'_>) -> Vec<LabelLine> {
-    let LabelContent { details, has_notes, .. } = content;
+fn shown_lines(view: &View, shape: &NodeShape, layout: &Layout, content: LabelContent) -> Vec<LabelLine> {
+    let LabelContent { details, has_notes } = content;
     let mut lines = all_lines(view, shape, layout.space, details);
     lines.retain(|line| line.class != "role" || !node::has_role_inside(shape, layout, details));
-    if !has_notes || details.entries {
+    if !has_notes || !details.notes {
         lines.retain(|line| line.class != "role note");
     }
     // If few roles find space, the plain circle has to suffice for the most common one.
-    if layout.is_cramped && shape.role_display.ring == RingStyle::Plain && !shape.is_byzantine {
+    let is_cramped = layout.is_cramped || details.table.is_some();
+    if is_cramped && shape.role_display.ring == RingStyle::Plain && !shape.is_byzantine {
         lines.retain(|line| line.class != "role");
     }
     if let Some(name) = &shape.name
@@ -195,42 +187,6 @@ fn shown_lines(view: &View, shape: &NodeShape, layout: &Layout, content: LabelCo
         lines.insert(0, LabelLine { text: name.clone(), font, class: "role chosen" });
     }
     lines
-}
-
-/// The preferred position of the label of the node at `center`.
-fn placement_request(
-    view: &View,
-    shape: &NodeShape,
-    layout: &Layout,
-    center: Point,
-    has_log: bool,
-) -> PlacementRequest {
-    let (region, ring_center) = layout.group_region(shape.id);
-    let request = PlacementRequest {
-        center,
-        distance: layout.radius + RIM_WIDTH + 1.0,
-        ring_center,
-        region,
-        may_face_inward: false,
-    };
-    let is_partitioned = !layout.sides.is_empty();
-    let is_centred = has_log && (view.tabs.roster.tabs.len() <= MAX_CENTRED_TABS || is_partitioned);
-    if !is_centred {
-        return request;
-    }
-
-    // Logs are easiest to compare if they are centred on their nodes: above the top node, and below the others.
-    // The sides of a partition are narrow, so all their upper nodes count as top nodes.
-    let is_central = (center.x - ring_center.x).abs() < layout.radius || is_partitioned;
-    let is_top = center.y < ring_center.y - layout.radius && is_central;
-    // A log below a node at the side moves outwards, away from the link to the next node.
-    let is_at_side = !is_top && center.y < ring_center.y + layout.radius && !is_partitioned;
-    let shift = if is_at_side { (layout.radius * 1.1).copysign(center.x - ring_center.x) } else { 0.0 };
-    PlacementRequest {
-        center: center.moved(shift, 0.0),
-        ring_center: center.moved(shift, if is_top { 1.0 } else { -1.0 }),
-        ..request
-    }
 }
 
 /// Draws `lines` in `bounds`, aligned towards the node and relative to its `center`.
@@ -261,7 +217,7 @@ fn draw_lines(lines: Vec<LabelLine>, bounds: Bounds, center: Point, shape: &Node
 
 fn all_lines(view: &View, shape: &NodeShape, space: Space, details: Details) -> Vec<LabelLine> {
     let font_size = space.font_size;
-    let value_scale = if space.size.width < NARROW { 1.1 } else { 1.5 };
+    let value_scale = if space.is_narrow() { 1.1 } else { 1.5 };
     let mut lines = Vec::new();
     let mut add_line = |text, font, class| lines.push(LabelLine { text, font, class });
     let is_down = shape.role_display.ring == RingStyle::Crossed;
@@ -274,6 +230,9 @@ fn all_lines(view: &View, shape: &NodeShape, space: Space, details: Details) -> 
             }
         };
         add_line(shape.status_label(), role_font, "role");
+    }
+    if let peers @ [_, ..] = view.byzantine_messages.twin_peers(shape.id) {
+        add_line(wording::twin(&view.names.list(peers)), font(BAD, font_size).bold(), "role twin");
     }
     if let Some(conflict_label) = &shape.conflict_label
         && details.commits
@@ -322,7 +281,8 @@ fn best_break(text: &str) -> Option<usize> {
 }
 
 /// Draws the quorum caption at the top of a side's box, on one or two lines.
-pub(super) fn draw_side_caption(side: &PartitionSide, quorum_check: &QuorumCheck, font_size: f64) -> Shape {
+pub(super) fn draw_side_caption(side: &PartitionSide, quorum_check: &QuorumCheck, space: Space) -> Shape {
+    let font_size = space.font_size;
     let QuorumCheck { count, label, has_quorum } = quorum_check;
     let max_width = side.bounds.to.x - side.bounds.from.x - 12.0;
     let top = side.bounds.from.y + 3.0;
@@ -333,7 +293,11 @@ pub(super) fn draw_side_caption(side: &PartitionSide, quorum_check: &QuorumCheck
     let mut shapes = Vec::new();
     for (index, text) in lines.into_iter().enumerate() {
         let scale = (max_width / full_size_font.width(&text)).clamp(0.0, 1.0);
-        let font = Font { size: full_size_font.size * scale, ..full_size_font };
+        let font = Font { size: (full_size_font.size * scale).max(space.min_font_size), ..full_size_font };
+        // A narrow side keeps the count without its verb: `2 of 5`.
+        let start = text.split_inclusive(' ').take(3).collect::<String>().trim_end_matches([' ', ':']).into();
+        let font = Font { bold: font.width(&text) <= max_width + 0.01, ..font };
+        let text = first_fit([text, start], font, max_width + 8.0);
         let baseline = Point::new(side.bounds.center().x, top + font_size * 1.25 * (index + 1) as f64);
         shapes.push(Shape::text(baseline, text, font));
     }

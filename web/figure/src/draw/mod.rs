@@ -20,15 +20,12 @@ mod film;
 mod label_plan;
 mod labels;
 pub mod lanes;
-mod log_tail;
 pub mod logs;
 pub mod names;
 #[cfg(test)]
 mod names_tests;
-mod new_view;
 pub mod node;
 mod node_set;
-mod node_tallies;
 mod ring;
 pub mod round;
 mod round_margin;
@@ -36,12 +33,10 @@ mod round_margin;
 mod round_tests;
 mod slow_disk;
 mod snapshot_card;
+pub mod stage;
 mod svg;
 pub mod tab;
 mod tally;
-mod tally_board;
-#[cfg(test)]
-mod tally_tests;
 mod text_fit;
 mod theme;
 mod timers;
@@ -59,6 +54,7 @@ use quorumscope_view::lanes::Lanes;
 use strum::{EnumString, IntoStaticStr};
 
 pub(crate) use film::{FRAME_MS, Film};
+use logs::TableOptions;
 pub(crate) use ring::RingInputs;
 use svg::{Sprite, escape};
 pub use theme::{Theme, stylesheet};
@@ -75,9 +71,10 @@ use crate::shape::{Layer, Shape, fill, stroke};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, EnumString, IntoStaticStr)]
 #[strum(serialize_all = "kebab-case")]
 pub enum Panel {
-    /// The nodes, with the messages between them.
-    #[strum(serialize = "cluster", serialize = "ring")]
+    /// The nodes with the messages between them, and the table of their logs and votes unless another panel has that.
     Cluster,
+    /// The nodes with the messages between them, alone.
+    Ring,
     /// The log of each node.
     #[strum(serialize = "logs", serialize = "log")]
     Logs,
@@ -93,8 +90,9 @@ pub enum Panel {
 }
 
 /// The panels from top to bottom, with their default heights in pixels.
-const PANELS: [(Panel, f64); 6] = [
+const PANELS: [(Panel, f64); 7] = [
     (Panel::Cluster, 340.0),
+    (Panel::Ring, 340.0),
     (Panel::Timers, 110.0),
     (Panel::Round, 340.0),
     (Panel::Board, 180.0),
@@ -143,13 +141,13 @@ impl Default for FrameOptions {
 }
 
 impl Panel {
-    /// Parses a panel name. Also accepts the web app's view names `ring`, `log`, `votes` and `blocks`.
+    /// Parses a panel name. Also accepts the web app's view names `log`, `votes` and `blocks`.
     ///
     /// # Errors
     /// Returns `Error::Option` if the name is unknown.
     pub fn named(name: &str) -> Result<Self, Error> {
         name.parse().map_err(|_| {
-            Error::Option(unknown("panel", name, ["cluster", "logs", "lanes", "round", "board", "timers"]))
+            Error::Option(unknown("panel", name, ["cluster", "ring", "logs", "lanes", "round", "board", "timers"]))
         })
     }
 }
@@ -166,7 +164,8 @@ impl Theme {
 
 impl FrameOptions {
     fn shown_panels(&self) -> impl Iterator<Item = (Panel, f64)> {
-        PANELS.into_iter().filter(|(panel, _)| self.panels.contains(panel))
+        let is_repeated = |panel: &Panel| *panel == Panel::Cluster && self.panels.contains(&Panel::Ring);
+        PANELS.into_iter().filter(move |(panel, _)| self.panels.contains(panel) && !is_repeated(panel))
     }
 
     fn default_height(&self) -> f64 {
@@ -190,8 +189,17 @@ impl FrameOptions {
     /// Returns the node positions for `view`, or `None` if the cluster panel is not shown.
     #[must_use]
     pub fn layout(&self, view: &View, details: cluster::Details) -> Option<Layout> {
-        let (_, size) = self.panel_sizes().find(|(panel, _)| *panel == Panel::Cluster)?;
-        Some(ring::layout(view, size, details))
+        let (_, size) = self.panel_sizes().find(|(panel, _)| matches!(panel, Panel::Cluster | Panel::Ring))?;
+        let stage = ring::stage(view, size, self.ring_details(view, details), false);
+        Some(Layout::new(stage.ring, &stage.details.participants(view)))
+    }
+
+    /// The `details` of a script, with a table only if the cluster panel is the place for it.
+    fn ring_details(&self, view: &View, details: cluster::Details) -> cluster::Details {
+        let has_other_place = [Panel::Ring, Panel::Logs, Panel::Board].iter().any(|panel| self.panels.contains(panel));
+        // Names and zones need the whole panel.
+        let has_names = !view.names.nodes.is_empty() || !view.names.zones().is_empty();
+        if has_other_place || has_names { cluster::Details { table: None, ..details } } else { details }
     }
 }
 
@@ -250,9 +258,10 @@ impl FrameData<'_> {
     fn draw_panel(&self, panel: Panel, size: Size, options: &FrameOptions) -> Vec<Shape> {
         let Self { view, time, .. } = *self;
         match panel {
-            Panel::Cluster => ring::draw(self, size, options),
+            Panel::Cluster | Panel::Ring => ring::draw(self, size, options),
             Panel::Logs => {
-                [logs::draw(view, size, None, None), logs::moving(view, size, None, time, options.pace)].concat()
+                let table = TableOptions::logs(size);
+                [logs::draw(view, &table, None, None), logs::moving(view, &table, None, time, options.pace)].concat()
             }
             Panel::Lanes => {
                 let layout = LanesLayout::compact(size, view, self.window);

@@ -12,6 +12,7 @@ use roxmltree::Document;
 use super::cluster::{ClusterPicture, Details, Highlights};
 use super::round_tests::{find_by_test_id, run_timeline, texts};
 use super::{PANELS, board, lanes, logs, ring, round, timers};
+use crate::draw::TableOptions;
 use crate::scene::lanes::{LanesLayout, window};
 use crate::scene::layout::{Layout, MIN_RADIUS, RIM_WIDTH, Size, Space};
 use crate::scene::motion::{Micros, Pace};
@@ -151,7 +152,7 @@ fn seven_nodes_in_three_zones_keep_whole_names_on_a_phone() {
         for pattern in NAME_PATTERNS {
             let mut view = cluster(&[0; 7], 2);
             give_names(&mut view, [pattern; 3], &zones, 3);
-            let layout = ring::layout(&view, PHONE, Details::default());
+            let layout = ring_layout(&view, PHONE);
             let mut new_faults = cluster_faults(&view, &layout);
             let shapes = draw_cluster(&view, layout);
             let titles = shown_text(&shapes, "zone-name");
@@ -188,7 +189,7 @@ proptest! {
         let mut view = cluster(&sides, client_count);
         give_names(&mut view, patterns, &zones, 3);
 
-        let figure = ring::layout(&view, size, Details::default());
+        let figure = ring_layout(&view, size);
         let page = Layout::scrollable(Space::from(size), &Details::default().participants(&view));
         prop_assert!(page.radius >= MIN_RADIUS && !page.is_cramped);
         for (node, center) in page.nodes() {
@@ -217,7 +218,7 @@ fn large_clusters_keep_their_zones() {
         give_names(&mut view, ["", "app", "region-#"], &zones, zone_count);
         view.names.nodes =
             view.nodes.keys().map(|node| (*node, format!("etcd-prod-eu-west-1a-{:03}", node.0))).collect();
-        let layout = ring::layout(&view, size, Details::default());
+        let layout = ring_layout(&view, size);
         assert_eq!(layout.zones.len(), zone_count, "{count} nodes");
         let mut faults = cluster_faults(&view, &layout);
         // The ID and the term inside a tiny circle are not the layout's concern.
@@ -249,7 +250,7 @@ fn all_panels_show_names_in_every_protocol() {
             let mut report = |panel: &str, fault: &str| {
                 faults.push(format!("{protocol:?}, {pattern}, {panel} in {}: {fault}", size.width));
             };
-            for fault in cluster_faults(&view, &ring::layout(&view, size, Details::default())) {
+            for fault in cluster_faults(&view, &ring_layout(&view, size)) {
                 report("cluster", &fault);
             }
             for fault in legibility_faults(&board::within(&view, size, false, None), size, &[]) {
@@ -261,8 +262,8 @@ fn all_panels_show_names_in_every_protocol() {
             for (panel, size, shapes) in [
                 ("round", size, round::draw(&view, &chart, size, 0.0, time, Pace::Smooth, false)),
                 ("lanes", lanes_layout.size, lanes::draw(&view, &events, &lanes_layout, Some(time))),
-                ("logs", with_height(150.0), logs::draw(&view, with_height(150.0), None, None)),
-                ("large logs", size, logs::draw(&view, size, None, None)),
+                ("logs", with_height(150.0), logs::draw(&view, &TableOptions::logs(with_height(150.0)), None, None)),
+                ("large logs", size, logs::draw(&view, &TableOptions::logs(size), None, None)),
                 ("timers", with_height(110.0), timers::draw(&view, with_height(110.0), time, Details::default())),
             ] {
                 for fault in legibility_faults(&shapes, size, &[]).iter().take(2) {
@@ -332,7 +333,7 @@ fn slow_disk_shows_its_latency_while_it_lasts() {
     for (ms, expected) in [(50, ""), (150, "slowdisk2s"), (250, "slowdisk250–280ms"), (350, "diskhangs"), (450, "")] {
         for size in SIZES {
             let view = figure.view(Time(ms * 1_000));
-            let shapes = draw_cluster(view, ring::layout(view, size, Details::default()));
+            let shapes = draw_cluster(view, ring_layout(view, size));
             assert_eq!(shown_text(&shapes, "slow-disk-n1"), expected, "at {ms} ms in {size:?}");
             assert_eq!(legibility_faults(&shapes, size, &[]), [""; 0]);
         }
@@ -350,7 +351,7 @@ fn slow_disk_finds_space_at_any_node_on_a_phone() {
             }
             let latency = TimeDelta::from_millis(1_500);
             view.nodes.get_mut(&slow).expect("a node").disk = DiskSpeed::Slow(latency, latency);
-            let layout = ring::layout(&view, PHONE, Details::default());
+            let layout = ring_layout(&view, PHONE);
             assert_eq!(cluster_faults(&view, &layout), [""; 0]);
             let tag = shown_text(&draw_cluster(&view, layout), &format!("slow-disk-{slow}"));
             assert!(tag.ends_with("1.5s"), "{slow} of {count} with {pattern:?}: {tag}");
@@ -365,28 +366,30 @@ fn both_faces_of_a_named_liar_find_space_on_a_phone() {
     let mut view = timeline.view_at(timeline.position_at(at)).clone();
     for pattern in NAME_PATTERNS {
         give_names(&mut view, [pattern, "app-#", "region-#"], &[0, 0, 1, 1], 2);
-        let layout = ring::layout(&view, PHONE, Details::default());
+        let layout = ring_layout(&view, PHONE);
         assert_eq!(cluster_faults(&view, &layout), [""; 0]);
         assert_eq!(find_by_test_id(&draw_cluster(&view, layout), "face-n1").len(), 2, "{pattern}");
     }
 }
 
-/// The page scrolls until each node has space for its name and for the end of its log.
+/// The page scrolls until each node has space for its name.
 #[test]
-fn named_nodes_keep_their_logs_on_the_page() {
+fn named_nodes_are_legible_on_the_page() {
     let mut timeline = run_timeline("nodes = 7\n[[client]]\noperations = 3", 600);
     let mut view = timeline.view_at(u64::MAX).clone();
-    let details = Details { entries: true, ..Details::default() };
+    let details = Details { table: Some(logs::TableParts::LOGS_AND_VOTES), ..Details::default() };
     for (pattern, size) in NAME_PATTERNS.into_iter().flat_map(|pattern| SIZES.map(|size| (pattern, size))) {
         give_names(&mut view, [pattern; 3], &[0, 1, 2, 0, 1, 2, 0], 3);
         let layout = Layout::scrollable(size.into(), &details.participants(&view));
         let size = layout.space.size;
         let shapes = ClusterPicture::new(&view, layout, details, false).nodes(&Highlights::default());
         assert_eq!(legibility_faults(&shapes, size, &[]), [""; 0], "{pattern} in {size:?}");
-        for node in view.nodes.keys() {
-            assert!(shown_text(&shapes, &format!("node-{node}")).contains("t1"), "{pattern} in {size:?}: {node}");
-        }
     }
+}
+
+/// The layout of a figure's ring.
+fn ring_layout(view: &View, size: Size) -> Layout {
+    Layout::new(ring::stage(view, size, Details::default(), false).ring, &Details::default().participants(view))
 }
 
 /// The replicas have the numbers of the PBFT paper, which differ from those of their IDs.
@@ -416,7 +419,7 @@ fn no_node_hides_a_cut_link() {
         let ends = [NodeId(1), NodeId(3)].map(Endpoint::Node);
         view.cut.extend([(ends[0], ends[1]), (ends[1], ends[0])]);
         for size in SIZES {
-            let layout = ring::layout(&view, size, Details::default());
+            let layout = ring_layout(&view, size);
             let middle = layout.node_position(NodeId(2)).unwrap();
             for link in crate::scene::ring::lanes(&view, &layout) {
                 let is_cut = view.cut.contains(&(Endpoint::Node(link.from), Endpoint::Node(link.to)));

@@ -26,6 +26,9 @@ const SEAL_CORNER: (f64, f64) = (-1.0, -1.0);
 /// The radius of the space that an icon takes, before it is scaled.
 pub(super) const ICON_RADIUS: f64 = 13.0;
 
+/// The smallest node that has a line for its term, in multiples of that line's font size.
+const MIN_TERM_RADIUS_EM: f64 = 1.6;
+
 /// A timer with less than this share left is drawn thicker.
 const EXPIRING_SHARE: f64 = 0.12;
 
@@ -79,6 +82,7 @@ pub(super) fn draw(
     let halo = Shape::circle(CENTER, full_radius + RIM_WIDTH - 1.0, halo_paint).class("halo");
 
     let mut node = Shape::group(vec![background, halo, body, Shape::group(contents).aria_hidden()]).class("node");
+    node = node.class_if(!highlights.named.is_empty() && !highlights.named.contains(&id), "receded");
     node = node.class_if(is_selected, "selected").class_if(is_chosen, "chosen").class_if(shape.is_byzantine, "liar");
     node = node.with("data-node", id.to_string()).with("data-role", shape.role.name());
     node = node.with("data-part", membership_name(shape.membership)).with("data-term", shape.term.0.to_string());
@@ -140,7 +144,8 @@ pub(super) fn has_role_inside(shape: &NodeShape, layout: &Layout, details: Detai
 
 /// The font of the role and the term.
 fn small_font(layout: &Layout) -> Font {
-    font(SOFT, (layout.space.font_size * 0.9).max(layout.radius * 0.25).min(layout.radius * 0.6))
+    let size = layout.space.text_size(0.9).max(layout.radius * 0.25).min(layout.radius * 0.6);
+    font(SOFT, size.max(layout.space.min_font_size))
 }
 
 /// Draws the inside of a node. From top to bottom: the role icon, the name, the role and the term.
@@ -161,16 +166,19 @@ fn draw_interior(
         RingStyle::Plain | RingStyle::Dashed | RingStyle::Small | RingStyle::Paused => (FOREGROUND, SOFT),
     };
     let has_role = has_role_inside(shape, layout, details);
-    let term_label = if details.terms { shape.short_term_label.as_ref() } else { None };
+    let fits_term = radius >= MIN_TERM_RADIUS_EM * small_font(layout).size;
+    let term_label = if details.terms && fits_term { shape.short_term_label.as_ref() } else { None };
     // In multiples of the radius: the size of the name, its baseline, and the height of the icon above the centre.
     let (name_scale, baseline, icon_height) = match (has_role, term_label.is_some()) {
         (true, true) => (0.42, -0.11, 0.7),
-        (false, false) => (0.5, 0.2, 0.6),
+        (false, false) => (0.5, if radius < MIN_RADIUS { 0.36 } else { 0.2 }, 0.6),
         (true, false) | (false, true) => (0.5, 0.08, 0.62),
     };
 
     let detail_font = Font { colour: detail_colour, ..small_font(layout) };
-    let large_font = font(name_colour, (radius * name_scale).max(font_size).min(radius * 0.66)).bold();
+    let large_font =
+        font(name_colour, (radius * name_scale).max(font_size).min(radius * 0.66).max(layout.space.min_font_size))
+            .bold();
     let (name, name_font) = match (&shape.name, &shape.abbreviation) {
         (Some(_), Some(abbreviation)) => (abbreviation.clone(), large_font),
         (Some(_), None) => (shape.id.to_string(), detail_font),

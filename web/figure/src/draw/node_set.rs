@@ -102,7 +102,7 @@ fn draw_caption(
     layout: &Layout,
     occupancy: &mut Occupancy,
 ) -> Option<Shape> {
-    let bold_font = font(colour, (layout.space.font_size * 0.9).max(10.5)).bold();
+    let bold_font = font(colour, layout.space.text_size(0.9).max(10.5)).bold();
     let size = (bold_font.width(text) + bold_font.size * 0.8, bold_font.size * 1.6);
     let is_clear = |bounds: &Bounds| {
         members.is_empty() || closest_node_to(*bounds, layout).is_some_and(|node| members.contains(&node))
@@ -151,7 +151,7 @@ mod tests {
             let mut timeline = run_timeline(&format!("pbft-two-faced-primary/{page}"), ms);
             let view = timeline.view_at(timeline.position_at(Time(ms * 1_000)));
             for (width, height, font_size) in [(795.0, 638.0, 14.0), (488.0, 368.0, 14.0), (390.0, 354.0, 11.5)] {
-                let space = Space { size: Size { width, height }, reserved: (2.0, 2.0), font_size };
+                let space = Space { size: Size { width, height }, reserved: (2.0, 2.0), font_size, min_font_size: 0.0 };
                 let picture =
                     ClusterPicture::new(view, Layout::new(space, &details.participants(view)), details, false);
                 let shapes = picture.nodes(&Highlights::default());

@@ -1,11 +1,13 @@
-//! The cluster panel of a figure: the cluster with a legend and a clock.
+//! The cluster panel of a figure: the ring with a legend and a clock, and the table.
 
 use quorumscope_core::types::NodeId;
 use quorumscope_view::View;
 
 use super::cluster::{ClusterPicture, Details, Highlights};
+use super::stage::Stage;
+use super::text_fit::scaled;
 use super::traffic::{LabelHistory, TrafficFrame};
-use super::{FrameData, FrameOptions};
+use super::{FrameData, FrameOptions, logs};
 use crate::scene::geometry::Point;
 use crate::scene::layout::{Anchor, Layout, Participants, Size, Space};
 use crate::scene::ring::hue_in;
@@ -33,23 +35,21 @@ pub(crate) struct RingInputs {
     pub label_history: LabelHistory,
 }
 
-fn cluster_space(size: Size) -> Space {
-    Space { size, reserved: (2.0, LEGEND_HEIGHT), font_size: 11.5 }
-}
-
-pub(super) fn layout(view: &View, size: Size, details: Details) -> Layout {
-    Layout::new(cluster_space(size), &details.participants(view))
+pub(super) fn stage(view: &View, size: Size, details: Details, weakened: bool) -> Stage {
+    let space = Space { reserved: (2.0, LEGEND_HEIGHT), font_size: 11.5, ..size.into() };
+    Stage::new(view, space, details, weakened, None)
 }
 
 pub(super) fn draw(frame: &FrameData<'_>, size: Size, options: &FrameOptions) -> Vec<Shape> {
-    let details = frame.ring_inputs.details;
     let view = frame.view;
+    let details = options.ring_details(view, frame.ring_inputs.details);
+    let Stage { ring, details, table } = stage(view, size, details, frame.ring_inputs.weakened);
     let participants = details.participants(frame.view);
-    let mut layout = Layout::new(cluster_space(size), &participants);
+    let mut layout = Layout::new(ring, &participants);
     if let Some((groups, share)) = &frame.ring_inputs.next_partition
         && *groups != participants.groups
     {
-        let next_layout = Layout::new(cluster_space(size), &Participants { groups: groups.clone(), ..participants });
+        let next_layout = Layout::new(ring, &Participants { groups: groups.clone(), ..participants });
         layout = next_layout.interpolated_from(&layout, *share);
     }
 
@@ -62,6 +62,7 @@ pub(super) fn draw(frame: &FrameData<'_>, size: Size, options: &FrameOptions) ->
         losses: &frame.losses,
         fade_duration: frame.fade_duration,
         selection,
+        step: None,
     };
 
     let mut shapes = cluster.background(view, None);
@@ -70,10 +71,15 @@ pub(super) fn draw(frame: &FrameData<'_>, size: Size, options: &FrameOptions) ->
     shapes.extend(cluster.losses(traffic));
     shapes.extend(cluster.nodes(&Highlights { selection, ..Highlights::default() }));
     if details.legend || details.commits {
-        shapes.extend(draw_legend(view, &cluster, size));
+        shapes.extend(draw_legend(view, &cluster, ring.size));
     }
-    let corner = Point::new(size.width - 10.0, size.height - 9.0);
+    let corner = Point::new(ring.size.width - 10.0, ring.size.height - 9.0);
     shapes.push(Shape::text(corner, frame.clock_text(), font(MUTED, 11.0).anchor(Anchor::End)).label());
+    if let Some((place, mut table)) = table {
+        // A figure cannot scroll, so its rows shrink.
+        table.space.size.height = place.to.y - place.from.y;
+        shapes.extend(scaled(logs::draw(view, &table, None, None), place.from, 1.0));
+    }
     shapes
 }
 

@@ -11,7 +11,7 @@ use quorumscope_view::step::Compared;
 use quorumscope_view::view_model::{self, Board, Row, Tally, Topic, VoteProgress};
 
 use super::tally::{self, Form, TallyStyle};
-use super::text_fit::{MARGIN, label, legend, lines, scaled, small};
+use super::text_fit::{MARGIN, SMALL, label, legend, lines, scaled, small};
 use super::{chain, lanes, names, wording};
 use crate::scene::geometry::Point;
 use crate::scene::layout::{Anchor, Size};
@@ -100,7 +100,8 @@ impl NodeStates {
             states.nodes.push((*node, shapes));
             tallies.push(tally);
         }
-        states.heading.push(legend(tally::legend_items(tallies.iter()), (0.0, -8.0), space.width + MARGIN, 1));
+        let rows = tallies.iter().flat_map(|tally| &tally.rows).collect();
+        states.heading.push(legend(tally::legend_items(rows), (0.0, -8.0), (space.width + MARGIN, 1), SMALL));
         states
     }
 

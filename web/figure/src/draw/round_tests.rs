@@ -6,6 +6,7 @@ use quorumscope_view::chart::Charts;
 use quorumscope_view::timeline::Timeline;
 
 use super::{board, lanes, logs, round};
+use crate::draw::TableOptions;
 use crate::scene::lanes::{LanesLayout, window};
 use crate::scene::layout::Size;
 use crate::scene::motion::{Micros, Pace};
@@ -110,8 +111,8 @@ fn labels_are_not_covered_or_clipped() {
                     lanes::draw(view, &lane_events, &LanesLayout::compact(size, view, (from, to)), Some(time)),
                     size,
                 ),
-                ("logs", logs::draw(view, table_size, None, None), table_size),
-                ("large logs", logs::draw(view, size, None, None), size),
+                ("logs", logs::draw(view, &TableOptions::logs(table_size), None, None), table_size),
+                ("large logs", logs::draw(view, &TableOptions::logs(size), None, None), size),
                 ("board", board_shapes, Size { width, height: board_height }),
                 ("fitted board", board::within(view, size, false, None), size),
             ] {
@@ -177,8 +178,9 @@ fn log_flags_commits_unknown_to_all_nodes() {
     for position in (0..timeline.len()).step_by(5) {
         let view = timeline.view_at(position);
         let known_commit = view.nodes.values().map(|node| node.status.commit.0).max().unwrap_or(0);
-        let shows_notice =
-            texts(&logs::draw(view, size, None, None)).iter().any(|text| text.ends_with("no node knows it yet"));
+        let shows_notice = texts(&logs::draw(view, &TableOptions::logs(size), None, None))
+            .iter()
+            .any(|text| text.ends_with("no node knows it yet"));
         assert_eq!(shows_notice, view.decided.len() as u64 > known_commit, "position {position}");
         notice_count += usize::from(shows_notice);
     }
@@ -191,8 +193,13 @@ fn snapshot_chunk_moves_towards_follower_row() {
     let size = Size { width: 700.0, height: 120.0 };
     let mut heights = Vec::new();
     for at in (4_000_000..4_200_000).step_by(2_000) {
-        let chunks =
-            logs::moving(timeline.view_at(timeline.position_at(Time(at))), size, None, Micros(at as f64), Pace::Smooth);
+        let chunks = logs::moving(
+            timeline.view_at(timeline.position_at(Time(at))),
+            &TableOptions::logs(size),
+            None,
+            Micros(at as f64),
+            Pace::Smooth,
+        );
         match find_by_test_id(&chunks, "chunk").first().map(|chunk| chunk.motion) {
             Some(Motion::At(at)) => heights.push(at.y),
             _ if heights.is_empty() => {}
@@ -237,8 +244,8 @@ fn blocks_have_colour_of_their_view() {
 #[test]
 fn only_replica_with_quorum_is_prepared() {
     let shapes = board_at("pbft-normal-case/3", 135);
-    assert!(joined_texts(&shapes, "tally-n4").starts_with("seat=Ann|✓ prepared"));
-    assert!(joined_texts(&shapes, "tally-n3").starts_with("seat=Ann|has 2, needs 3"));
+    assert!(joined_texts(&shapes, "tally-n4").ends_with("✓ prepared"));
+    assert!(joined_texts(&shapes, "tally-n3").ends_with("has 2, needs 3"));
 }
 
 /// In both runs n1 and n3 hold a certificate. With the rule off, their view-change messages omit it.
@@ -249,14 +256,14 @@ fn new_view_shows_certificates_that_its_messages_carry() {
     assert_eq!(cells("pbft-normal-case/4", "proposal"), "seat=Ann");
     assert_eq!(cells("pbft-view-change/3", "nothing"), "none|none|none|free");
 
-    let has_footnote = |page| cells(page, "new-view").contains("One signed proof is enough");
+    let has_footnote = |page| cells(page, "new-view").contains("One proof");
     assert!(has_footnote("pbft-normal-case/4") && !has_footnote("pbft-view-change/3"));
 }
 
 #[test]
 fn board_keeps_last_result_while_next_batch_is_voted_on() {
     let text = texts(&board_at("pbft-normal-case/4", 287)).join("|");
-    assert_eq!(text.matches("executed seat=Ann|seat=Bob").count(), 4, "{text}");
+    assert_eq!(text.matches("seat=Ann|seat=Bob").count(), 4, "{text}");
 }
 
 #[test]
@@ -265,7 +272,7 @@ fn only_conflicting_commits_of_honest_replicas_are_flagged() {
     assert!(!board_text("pbft-two-faced-primary/1").contains("committed ≠"));
     let conflict = board_text("pbft-two-faced-primary/3");
     for value in ["seat=Ann", "seat=Bob"] {
-        assert_eq!(conflict.matches(&format!("{value}|committed ≠")).count(), 1, "{conflict}");
+        assert_eq!(conflict.matches(&format!("{value}|1|2|3|4|committed ≠")).count(), 1, "{conflict}");
     }
 }
 
@@ -302,7 +309,7 @@ fn lesson_tables_are_legible_at_every_caption() {
                     let size = Size { width, height };
                     let is_log = slide.show.below == Some(Panel::Logs);
                     let shapes = if is_log {
-                        logs::draw(view, size, None, None)
+                        logs::draw(view, &TableOptions::logs(size), None, None)
                     } else {
                         board::within(view, size, false, None)
                     };

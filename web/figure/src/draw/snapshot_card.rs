@@ -2,8 +2,8 @@
 
 use quorumscope_core::record::Endpoint;
 use quorumscope_core::types::{Digest, LogIndex, NodeId};
-use quorumscope_lab::state::MessageView;
 use quorumscope_view::View;
+use quorumscope_view::snapshots::short_hash;
 use quorumscope_view::view_model::MessageDisplay;
 
 use super::cell::{CELL_HEIGHT, CellStyle, TWO_LINE_HEIGHT, carried_snapshot, cell_box, is_byzantine};
@@ -28,23 +28,29 @@ const SIGNER_SPACING: f64 = 1.45;
 const SIGNER_RADIUS: f64 = 0.65;
 
 /// Draws the snapshot that a message carries, centred on the origin, and returns its size. A compact card has
-/// only the range of entries and the state.
+/// only the range of entries, the hash and the state.
 pub(super) fn draw(
     view: &View,
-    message: &MessageView,
+    (from, to): (Endpoint, Endpoint),
     display: &MessageDisplay,
     style: CellStyle,
     is_compact: bool,
 ) -> (Shape, (f64, f64)) {
     let font_size = style.font_size;
-    let (name, contents) = carried_snapshot(view, message, display);
-    let title = match display.snapshot.and_then(|digest| last_index(view, message.from, digest)) {
-        Some(index) if is_compact => wording::covered_range(index),
+    let (name, contents) = carried_snapshot(view, from, display);
+    let title = match display.snapshot.and_then(|digest| last_index(view, from, digest)) {
+        Some(index) if is_compact => match display.snapshot {
+            // A replica trusts the state for its hash. A Byzantine sender only claims that hash.
+            Some(digest) if view.is_bft() && !is_byzantine(view, from) => {
+                format!("{} {}", wording::covered_range(index), short_hash(digest))
+            }
+            Some(_) | None => wording::covered_range(index),
+        },
         Some(index) => wording::covering(name, index),
         None => name.into(),
     };
-    let (hash, signers) = match (message.to, display.snapshot) {
-        (Endpoint::Node(receiver), Some(digest)) if !is_compact && !is_byzantine(view, message.from) => {
+    let (hash, signers) = match (to, display.snapshot) {
+        (Endpoint::Node(receiver), Some(digest)) if !is_compact && !is_byzantine(view, from) => {
             (wording::state_hash(digest), view.checkpoint_signers(receiver, digest))
         }
         _ => (String::new(), Vec::new()),
@@ -90,7 +96,7 @@ fn draw_signers(signers: &[NodeId], left: Point, width: f64, font_size: f64) -> 
     let mut shapes = vec![Shape::text(left.moved(font_size * 0.35, font_size * 0.35), wording::SIGNED_BY, text_font)];
 
     let spacing = SIGNER_SPACING * font_size;
-    let number_font = font(BACKGROUND, font_size * 0.85).bold();
+    let number_font = font(BACKGROUND, font_size).bold();
     let mut center = left.moved(width - spacing * signers.len() as f64 + font_size * 0.45, 0.0);
     for signer in signers {
         shapes.push(Shape::circle(center, font_size * SIGNER_RADIUS, fill(GOOD)));

@@ -17,7 +17,7 @@ use quorumscope_view::view_model::{RoleDisplay, ShownValue};
 use super::cell::{CELL_HEIGHT, CellStyle, EntryStage};
 use super::cluster::{Details, Highlights};
 use super::tally::{Form, TallyStyle};
-use super::text_fit::label;
+use super::text_fit::{MIN_FONT_SIZE, label};
 use super::{FrameOptions, Theme, client, node, still_image, wording};
 use crate::scene::geometry::{Point, sin};
 use crate::scene::glyph;
@@ -240,7 +240,7 @@ impl KnownCluster {
 pub fn log(entries: &[KnownEntry], term_word: &'static str) -> String {
     const CELL_FONT_SIZE: f64 = 13.0;
     const GAP: f64 = 4.0;
-    let style = CellStyle { term_word: Some(term_word), font_size: CELL_FONT_SIZE };
+    let style = CellStyle { term_word: Some(term_word), font_size: CELL_FONT_SIZE, min_font_size: MIN_FONT_SIZE };
     let index_font = font(MUTED, CELL_FONT_SIZE).anchor(Anchor::End);
     let index_width = entries.iter().map(|entry| index_font.width(&entry.index.to_string())).fold(0.0, f64::max);
     let gutter = index_width + 2.0 * GAP;

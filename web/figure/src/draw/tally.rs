@@ -1,7 +1,7 @@
 //! Draws a tally: its subject, its standing, and a row of seats for each phase.
 //!
-//! The cluster, the round, the board and a browser tab all use this drawing, each in the [`Form`] that fits. A seat has
-//! its voter's number or abbreviated name, and is filled once the vote has arrived. All lengths are in multiples of the font size,
+//! The round and a browser tab use this drawing in the [`Form`] that fits, and the table uses its seats. A seat has its
+//! voter's number or abbreviated name, and is filled once the vote has arrived. All lengths are in multiples of the font size,
 //! unless they say otherwise.
 
 use quorumscope_core::record::Names;
@@ -30,7 +30,7 @@ const GAP: f64 = 0.45;
 /// The size of all texts but the subject.
 const DETAIL_SIZE: f64 = 0.9;
 /// The smallest share of its size to which a form shrinks before the next form replaces it.
-pub(super) const MIN_SCALE: f64 = 0.84;
+const MIN_SCALE: f64 = 0.84;
 
 /// The parts of a tally that are drawn.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,16 +41,6 @@ pub(super) enum Form {
     Rows,
     /// Only the latest row that has a vote, with its label.
     LatestRow,
-    /// All rows without their labels.
-    Seats,
-    /// Like `Seats`, but too small for the voters' numbers.
-    Dots,
-}
-
-impl Form {
-    fn has_labels(self) -> bool {
-        !matches!(self, Self::Seats | Self::Dots)
-    }
 }
 
 /// The appearance of a tally.
@@ -81,12 +71,9 @@ impl TallyStyle {
     /// The size of the frame, in pixels.
     pub fn size(self, tally: &Tally) -> Size {
         let rows = self.shown_rows(tally);
-        let mut width = self.seats_width(tally);
+        let label_width = rows.iter().map(|row| self.detail_font(SOFT).width(&row.label)).fold(0.0, f64::max);
+        let mut width = self.seats_width(tally) + label_width + GAP * self.font_size;
         let mut line_count = rows.len();
-        if self.form.has_labels() {
-            let label_width = rows.iter().map(|row| self.detail_font(SOFT).width(&row.label)).fold(0.0, f64::max);
-            width += label_width + GAP * self.font_size;
-        }
         if self.form == Form::Full {
             let standing_font = self.detail_font(SOFT).bold();
             let mut standing_width = standing_font.width(&wording::standing(tally.standing));
@@ -118,19 +105,16 @@ impl TallyStyle {
         let mut shapes = vec![frame(size, self.font_size, frame_colour(tally.standing))];
         if self.form == Form::Full {
             let y = self.line_middle(0);
-            let colour = if frame_colour(tally.standing) == LINE { SOFT } else { frame_colour(tally.standing) };
-            let standing_font = self.detail_font(colour).bold().anchor(Anchor::End);
+            let standing_font = self.detail_font(standing_colour(tally.standing)).bold().anchor(Anchor::End);
             shapes.push(label(Point::new(left, y), &tally.subject, self.subject_font()));
             shapes.push(label(Point::new(size.width - left, y), wording::standing(tally.standing), standing_font));
         }
 
         for (index, row) in self.shown_rows(tally).iter().enumerate() {
             let first_seat = self.first_seat(tally, index);
-            if self.form.has_labels() {
-                let label_font = self.detail_font(if row.has_quorum() { GOOD } else { MUTED });
-                shapes.push(label(Point::new(left, first_seat.y), &row.label, label_font));
-            }
-            shapes.extend(self.draw_seats(&row.seats, abbreviations, first_seat));
+            let label_font = self.detail_font(if row.has_quorum() { GOOD } else { MUTED });
+            shapes.push(label(Point::new(left, first_seat.y), &row.label, label_font));
+            shapes.extend(self.seat_style().draw(&row.seats, abbreviations, first_seat));
         }
         described(Shape::placed(corner, 1.0, shapes), wording::describe_tally(node, tally, names))
             .test(format!("tally-{node}"))
@@ -141,59 +125,15 @@ impl TallyStyle {
         let mut rings = Vec::new();
         for (index, row) in self.shown_rows(tally).iter().enumerate() {
             let first_seat = self.first_seat(tally, index).moved(corner.x, corner.y);
-            for (column, (voter, _)) in row.seats.iter().enumerate() {
-                if compared.node == node && compared.voters_in(tally.topic, row).contains(voter) {
-                    let center = first_seat.moved(column as f64 * PITCH * self.font_size, 0.0);
-                    let ring = Shape::circle(center, PITCH / 2.0 * self.font_size, stroke(FOREGROUND, 2.0));
-                    rings.push(ring.class("tag").test("compared-seat"));
-                }
+            if compared.node == node {
+                rings.extend(self.seat_style().mark(&row.seats, compared.voters_in(tally.topic, row), first_seat));
             }
         }
         rings
     }
 
-    /// Draws a row of seats, of which the first is centred on `first_center`.
-    pub fn draw_seats(
-        self,
-        seats: &[(NodeId, Seat)],
-        abbreviations: &Abbreviations,
-        first_center: Point,
-    ) -> Vec<Shape> {
-        let mut shapes = Vec::new();
-        for (column, (voter, seat)) in seats.iter().enumerate() {
-            let center = first_center.moved(column as f64 * PITCH * self.font_size, 0.0);
-            let voter = abbreviations.get(*voter).map_or_else(|| voter.0.to_string(), String::from);
-            let [outline, content] = self.draw_seat(&voter, *seat, center);
-            shapes.push(outline);
-            if self.form != Form::Dots {
-                shapes.push(content);
-            }
-        }
-        shapes
-    }
-
-    fn draw_seat(self, voter: &str, seat: Seat, center: Point) -> [Shape; 2] {
-        let radius = SEAT_RADIUS * self.font_size;
-        let disc = |paint| Shape::circle(center, radius, paint);
-        let text = |text: &str, colour| {
-            let full_font = font(colour, DETAIL_SIZE * self.font_size).bold();
-            let scale = (1.7 * radius / full_font.width(text)).min(1.0);
-            label(center, text, Font { size: full_font.size * scale, ..full_font })
-        };
-        match seat {
-            Seat::Empty => [disc(stroke(FAINT, 1.0)), text(voter, MUTED)],
-            Seat::InFlight => [disc(tint(self.colour, 0.25).stroke(self.colour, 1.2)), text(voter, FOREGROUND)],
-            Seat::Vote => [disc(fill(self.colour)), text(voter, BACKGROUND)],
-            Seat::Proposal => {
-                let side = 2.0 * radius;
-                let square = Shape::rect(center.moved(-radius, -radius), (side, side), 1.5, fill(self.colour));
-                [square, text(voter, BACKGROUND)]
-            }
-            Seat::OtherVote => [disc(stroke(BAD, 1.4)), text("≠", BAD)],
-            Seat::Rejection => {
-                [disc(stroke(BAD, 1.4)), Shape::path(glyph::cross(center, radius * 0.4), stroke(BAD, 1.6))]
-            }
-        }
+    fn seat_style(self) -> SeatStyle {
+        SeatStyle { font_size: self.font_size, colour: self.colour }
     }
 
     fn shown_rows(self, tally: &Tally) -> &[SeatRow] {
@@ -231,12 +171,74 @@ impl TallyStyle {
     }
 }
 
-/// Draws the opaque frame of a tally or a table, with its upper left corner at the origin.
-pub(super) fn frame(size: Size, font_size: f64, colour: Colour) -> Shape {
+/// The appearance of a row of seats.
+#[derive(Clone, Copy)]
+pub(super) struct SeatStyle {
+    /// The font size of a voter's number, in pixels.
+    pub font_size: f64,
+    /// The colour of a vote.
+    pub colour: Colour,
+}
+
+impl SeatStyle {
+    /// Draws a row of seats, of which the first is centred on `first_center`.
+    pub fn draw(self, seats: &[(NodeId, Seat)], abbreviations: &Abbreviations, first_center: Point) -> Vec<Shape> {
+        let mut shapes = Vec::new();
+        for (column, (voter, seat)) in seats.iter().enumerate() {
+            let center = first_center.moved(column as f64 * PITCH * self.font_size, 0.0);
+            let voter = abbreviations.get(*voter).map_or_else(|| voter.0.to_string(), String::from);
+            shapes.extend(self.draw_seat(&voter, *seat, center));
+        }
+        shapes
+    }
+
+    fn draw_seat(self, voter: &str, seat: Seat, center: Point) -> [Shape; 2] {
+        let radius = SEAT_RADIUS * self.font_size;
+        let disc = |paint| Shape::circle(center, radius, paint);
+        let text = |text: &str, colour| {
+            let full_font = font(colour, self.font_size).bold();
+            let scale = (1.7 * radius / full_font.width(text)).min(1.0);
+            label(center, text, Font { size: full_font.size * scale, ..full_font })
+        };
+        match seat {
+            Seat::Empty => [disc(stroke(FAINT, 1.0)), text(voter, MUTED)],
+            Seat::InFlight => [disc(tint(self.colour, 0.25).stroke(self.colour, 1.2)), text(voter, FOREGROUND)],
+            Seat::Vote => [disc(fill(self.colour)), text(voter, BACKGROUND)],
+            Seat::Proposal => {
+                let side = 2.0 * radius;
+                let square = Shape::rect(center.moved(-radius, -radius), (side, side), 1.5, fill(self.colour));
+                [square, text(voter, BACKGROUND)]
+            }
+            Seat::OtherVote => [disc(stroke(BAD, 1.4)), text("≠", BAD)],
+            Seat::Rejection => {
+                [disc(stroke(BAD, 1.4)), Shape::path(glyph::cross(center, radius * 0.4), stroke(BAD, 1.6))]
+            }
+        }
+    }
+
+    /// Draws a ring around the seat of each of `voters`, in a row that [`draw`](Self::draw) has drawn.
+    pub fn mark(self, seats: &[(NodeId, Seat)], voters: &[NodeId], first_center: Point) -> Vec<Shape> {
+        let mut rings = Vec::new();
+        for (column, _) in seats.iter().enumerate().filter(|(_, (voter, _))| voters.contains(voter)) {
+            let center = first_center.moved(column as f64 * PITCH * self.font_size, 0.0);
+            let ring = Shape::circle(center, PITCH / 2.0 * self.font_size, stroke(FOREGROUND, 2.0));
+            rings.push(ring.class("tag").test("compared-seat"));
+        }
+        rings
+    }
+}
+
+/// Draws the opaque frame of a tally, with its upper left corner at the origin.
+fn frame(size: Size, font_size: f64, colour: Colour) -> Shape {
     Shape::rect(Point::default(), (size.width, size.height), font_size * 0.55, fill(BACKGROUND).stroke(colour, 1.3))
 }
 
-pub(super) fn frame_colour(standing: Standing) -> Colour {
+/// The colour of the text that states `standing`.
+pub(super) fn standing_colour(standing: Standing) -> Colour {
+    if frame_colour(standing) == LINE { SOFT } else { frame_colour(standing) }
+}
+
+fn frame_colour(standing: Standing) -> Colour {
     match standing {
         Standing::Reached(_) => GOOD,
         Standing::Short { is_lost: true, .. } | Standing::Conflict => BAD,
@@ -245,10 +247,10 @@ pub(super) fn frame_colour(standing: Standing) -> Colour {
 }
 
 /// The legend of the seats in `tallies` that do not explain themselves.
-pub(super) fn legend_items<'a>(tallies: impl Iterator<Item = &'a Tally>) -> Vec<(Option<Shape>, &'static str)> {
+pub(super) fn legend_items(rows: Vec<&SeatRow>) -> Vec<(Option<Shape>, &'static str)> {
     let mut has_proposal = false;
     let mut has_other_vote = false;
-    for (_, seat) in tallies.flat_map(|tally| &tally.rows).flat_map(|row| &row.seats) {
+    for (_, seat) in rows.into_iter().flat_map(|row| &row.seats) {
         has_proposal |= *seat == Seat::Proposal;
         has_other_vote |= *seat == Seat::OtherVote;
     }

@@ -13,6 +13,11 @@ pub(super) const LEADING: f64 = 15.0;
 /// The left and right margin of a picture, in pixels.
 pub(super) const MARGIN: f64 = 12.0;
 
+/// The height of a line of a legend in this font size, in pixels.
+pub(super) fn leading(font_size: f64) -> f64 {
+    font_size * LEADING / SMALL
+}
+
 /// A small, left-aligned font.
 pub(super) fn small(colour: Colour) -> Font {
     font(colour, SMALL).anchor(Anchor::Start)
@@ -71,15 +76,17 @@ pub(super) fn swatch(paint: Paint) -> Option<Shape> {
 pub(super) fn legend(
     items: Vec<(Option<Shape>, &str)>,
     (left, top): (f64, f64),
-    width: f64,
-    max_lines: usize,
+    (width, max_lines): (f64, usize),
+    font_size: f64,
 ) -> Shape {
+    let scale = font_size / SMALL;
+    let font = Font { size: font_size, ..small(MUTED) };
     let mut shapes = Vec::new();
     let mut x = left;
     let mut line = 0;
     for (sample, text) in items {
-        let indent = if sample.is_some() { 17.0 } else { 0.0 };
-        let item_width = indent + small(MUTED).width(text);
+        let indent = if sample.is_some() { 17.0 * scale } else { 0.0 };
+        let item_width = indent + font.width(text);
         if x + item_width > width - MARGIN / 2.0 {
             if line + 1 >= max_lines || MARGIN + item_width > width {
                 continue;
@@ -87,11 +94,11 @@ pub(super) fn legend(
             x = MARGIN;
             line += 1;
         }
-        let position = Point::new(x, top + (line as f64 + 0.5) * LEADING);
+        let position = Point::new(x, top + (line as f64 + 0.5) * leading(font_size));
         if let Some(sample) = sample {
-            shapes.push(Shape::placed(position.moved(6.0, 0.0), 1.0, vec![sample]));
+            shapes.push(Shape::placed(position.moved(6.0 * scale, 0.0), scale, vec![sample]));
         }
-        shapes.push(label(position.moved(indent, 0.0), text, small(MUTED)));
+        shapes.push(label(position.moved(indent, 0.0), text, font));
         x += item_width + 14.0;
     }
     Shape::group(shapes).class("key")

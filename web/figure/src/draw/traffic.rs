@@ -15,6 +15,7 @@ use crate::scene::glyph;
 use crate::scene::layout::{Anchor, MAX_RING_NODES};
 use crate::scene::motion::{self, Loss, Micros, Pace};
 use crate::scene::occupancy::Occupancy;
+use crate::scene::step::Step;
 use crate::shape::colour::{ACCENT, BAD, FOREGROUND};
 use crate::shape::{Bounds, Colour, Layer, Motion, Paint, Selection, Shape, bounding_box, fill, font, stroke};
 
@@ -26,6 +27,9 @@ const CROWDED_ARROW_OPACITY: f64 = 0.2;
 
 /// With more nodes, the arrows of an all-to-all phase crowd the ring.
 const MAX_NODES_ALL_TO_ALL: usize = 4;
+
+/// The most labels on the arrows of messages that have arrived.
+const MAX_ARRIVED_LABELS: usize = 3;
 
 /// The most dots that are drawn beside another one. More would seem to be on a different link.
 const MAX_COMPANIONS: usize = 2;
@@ -43,6 +47,16 @@ pub struct TrafficFrame<'a> {
     pub fade_duration: Micros,
     /// The selection.
     pub selection: Option<Selection>,
+    /// The current step, if playback has steps.
+    pub step: Option<&'a Step>,
+}
+
+impl TrafficFrame<'_> {
+    /// A frame of smooth playback at `time`, with nothing but the messages in flight.
+    #[must_use]
+    pub fn at(time: Micros) -> Self {
+        Self { time, pace: Pace::Smooth, losses: &[], fade_duration: Micros::ZERO, selection: None, step: None }
+    }
 }
 
 impl ClusterPicture {
@@ -69,9 +83,16 @@ impl ClusterPicture {
         let painter = CardPainter { view, layout: &self.layout, details: self.details };
         let mut bundles = self.moving_bundles(view, frame);
         let mut plan = self.label_plan(painter, overlay);
-        plan.assign(&mut bundles, frame.time, &self.label_history);
+        let (mut shapes, arrived_labels) = self.draw_arrived(frame, &mut plan);
 
-        let mut shapes = self.draw_arrows(&bundles, painter);
+        let recedes = |moving: &mut MovingBundle<'_>| {
+            moving.selected.is_none() && frame.step.is_some_and(|step| step.is_side_event(moving.bundle))
+        };
+        for dot in bundles.extract_if(.., recedes) {
+            shapes.push(draw_bundle(&dot, painter.draw_dot(dot.bundle), dot.position).class("receded"));
+        }
+        plan.assign(&mut bundles, frame.time, &self.label_history);
+        shapes.extend(self.draw_arrows(&bundles, painter));
         let mut labels = Vec::new();
         let mut dots = Vec::new();
         for mut moving in bundles {
@@ -90,7 +111,35 @@ impl ClusterPicture {
             shapes.push(draw_bundle(dot, painter.draw_dot(dot.bundle), dot.position));
         }
         shapes.extend(labels);
+        shapes.extend(arrived_labels);
         shapes
+    }
+
+    /// Draws an arrow for each message of the step that has arrived. Once the step has ended, it also returns a label
+    /// for each different message, and reserves its space in `plan`.
+    fn draw_arrived(&self, frame: TrafficFrame<'_>, plan: &mut LabelPlan<'_>) -> (Vec<Shape>, Vec<Shape>) {
+        let Some(step) = frame.step else { return Default::default() };
+        let mut arrows = Vec::new();
+        let mut labels = Vec::new();
+        let mut labelled: Vec<&Bundle> = Vec::new();
+        for bundle in step.shown_arrivals(frame.selection.and_then(Selection::node)) {
+            let Some(lane) = self.routes.between(&self.layout, bundle.from, bundle.to) else { continue };
+            let opacity = if step.has_ended { SELECTED_ARROW_OPACITY } else { ALL_TO_ALL_ARROW_OPACITY };
+            let arrow = self.draw_arrow(bundle, &lane, plan.painter.colour(bundle), opacity);
+            arrows.push(arrow.test("arrived").key(format!("arrived {} {}", bundle.from, bundle.to)));
+
+            let is_repeated = labelled.iter().any(|other| other.says_the_same_as(bundle));
+            if step.has_ended
+                && !is_repeated
+                && labelled.len() < MAX_ARRIVED_LABELS
+                && let Some(label) = plan.place_at_rest(bundle, &lane)
+            {
+                labelled.push(bundle);
+                let shape = Shape::group(label.card.shapes).class("arrived").key(format!("label {}", labelled.len()));
+                labels.push(shape.with_motion(Motion::At(label.position)).on_layer(Layer::Background).beneath());
+            }
+        }
+        (arrows, labels)
     }
 
     /// The positions of the visible bundles in `frame`, without labels.
@@ -176,7 +225,7 @@ impl ClusterPicture {
     #[must_use]
     pub fn losses(&self, frame: TrafficFrame<'_>) -> Vec<Shape> {
         let marks = motion::loss_marks(frame.losses, &self.layout, &self.routes, frame.time, frame.fade_duration);
-        let label_font = font(BAD, self.layout.space.font_size * 0.95).anchor(Anchor::Start).halo();
+        let label_font = font(BAD, self.layout.space.text_size(0.95)).anchor(Anchor::Start).halo();
         let mut shapes = Vec::new();
         for (index, loss) in marks.iter().enumerate() {
             let mut parts = vec![Shape::path(glyph::cross(loss.position, 6.0), stroke(BAD, 2.4))];

@@ -8,7 +8,7 @@ use quorumscope_view::view_model::{self, Conflict, ConflictSide};
 use super::cluster::{Details, Layers};
 use super::text_fit::{first_fit, label, shrink_to_fit};
 use crate::scene::geometry::{FixedDecimal, Point};
-use crate::scene::layout::{Anchor, Layout};
+use crate::scene::layout::{Anchor, Layout, Space};
 use crate::scene::names::{Name, ShortNames, shorten};
 use crate::scene::occupancy::Occupancy;
 use crate::scene::ring::find_conflict;
@@ -46,7 +46,7 @@ pub(super) fn draw(
     if let Some(stale) = stale {
         let title =
             if is_allowed { "Stale read: this read mode allows it" } else { "Stale read: linearizability is violated" };
-        above.push(draw_heading(banner, title, font_size));
+        above.push(draw_heading(banner, title, layout.space));
         let panel = Bounds { from: banner.from.moved(2.0, font_size * 1.9), to: banner.to.moved(-2.0, -2.0) };
         above.extend(draw_intervals(stale, &view.names, panel, font_size));
     } else if let Some(violation) = view.main_violation() {
@@ -57,10 +57,16 @@ pub(super) fn draw(
                 Some(conflict) => describe_disagreement(view, conflict, details, banner, font(BACKGROUND, font_size)),
                 None => violation.detail.clone(),
             };
-            above.push(draw_banner_line(banner, &title, font(BACKGROUND, font_size * 1.35).bold(), font_size * 1.7));
-            above.push(draw_banner_line(banner, &detail, font(BACKGROUND, font_size), font_size * 3.25));
+            above.push(draw_banner_line(
+                banner,
+                &title,
+                font(BACKGROUND, font_size * 1.35).bold(),
+                font_size * 1.7,
+                layout.space,
+            ));
+            above.push(draw_banner_line(banner, &detail, font(BACKGROUND, font_size), font_size * 3.25, layout.space));
         } else {
-            above.push(draw_heading(banner, &title, font_size));
+            above.push(draw_heading(banner, &title, layout.space));
         }
     }
 
@@ -89,16 +95,16 @@ pub(super) fn draw(
 }
 
 /// Draws a title in the first line of `banner`.
-fn draw_heading(banner: Bounds, text: &str, font_size: f64) -> Shape {
-    draw_banner_line(banner, text, font(BACKGROUND, font_size * 1.15).bold(), font_size * 1.35)
+fn draw_heading(banner: Bounds, text: &str, space: Space) -> Shape {
+    draw_banner_line(banner, text, font(BACKGROUND, space.font_size * 1.15).bold(), space.font_size * 1.35, space)
 }
 
 /// Draws a centred line whose baseline is `y` pixels below the top of `banner`.
-fn draw_banner_line(banner: Bounds, text: &str, font: Font, y: f64) -> Shape {
+fn draw_banner_line(banner: Bounds, text: &str, font: Font, y: f64, Space { min_font_size, .. }: Space) -> Shape {
     let width = banner.to.x - banner.from.x;
     // Shrink a long line slightly before truncating it.
     let scale = ((width - BANNER_PADDING - 1.0) / font.width(text)).clamp(MIN_BANNER_SCALE, 1.0);
-    let font = Font { size: font.size * scale, ..font };
+    let font = Font { size: (font.size * scale).max(min_font_size), ..font };
     Shape::text(Point::new(banner.center().x, banner.from.y + y), font.fit(text, width - BANNER_PADDING), font).label()
 }
 

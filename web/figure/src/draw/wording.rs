@@ -2,11 +2,13 @@
 
 use quorumscope_core::record::{DiskSpeed, Endpoint, Names};
 use quorumscope_core::types::{Digest, LogIndex, NodeId, Term, Time};
+use quorumscope_lab::protocols::ProtocolName;
+use quorumscope_view::View;
 use quorumscope_view::lanes::{Flight, FlightEnd};
 use quorumscope_view::members::MemberStatus;
 use quorumscope_view::snapshots::{SnapshotContents, short_hash};
 use quorumscope_view::view_model::{
-    Cell, LogNote, NewViewTable, Report, ReportColumn, Seat, ShownValue, Standing, Tally,
+    Cell, LogNote, NewViewTable, Report, ReportColumn, Seat, ShownValue, Standing, Tally, TallyColumns, Topic,
 };
 
 use crate::scene::geometry::FixedDecimal;
@@ -30,7 +32,8 @@ pub(super) const NOT_ON_DISK: &str = "not on disk";
 pub(super) const RECEIVING_SNAPSHOT: &str = "the node is receiving a snapshot";
 pub(super) const CONFLICT_REMARK: &str = ", conflicts with other nodes";
 pub(super) const COMMITTED: &str = "committed";
-pub(super) const NOT_KNOWN_COMMITTED: &str = "on disk, not known to be committed";
+pub(super) const STORED_NOT_KNOWN_COMMITTED: &str = "on disk, not known to be committed";
+pub(super) const NOT_KNOWN_COMMITTED: &str = "not known to be committed";
 pub(super) const NEXT_INDEX: &str = "nextIndex";
 pub(super) const MATCH_INDEX: &str = "matchIndex";
 
@@ -39,8 +42,11 @@ pub(super) const NOTHING: &str = "nothing has been proposed yet";
 pub(super) const PROPOSAL_SEAT: &str = "the primary's pre-prepare";
 pub(super) const OTHER_VOTE_SEAT: &str = "≠ voted for another";
 pub(super) const WHAT_WAS_PREPARED: &str = "What was prepared?";
-pub(super) const WHAT_WAS_PREPARED_SHORT: &str = "Prepared?";
-pub(super) const ONE_PROOF_IS_ENOUGH: &str = "One signed proof is enough.";
+// Each of these has a long and a short form.
+pub(super) const REPORT_HEADINGS: [&str; 2] = [WHAT_WAS_PREPARED, "prepared?"];
+pub(super) const PROOF: [&str; 2] = ["signed by a quorum", "proof"];
+pub(super) const NO_PROOF: [&str; 2] = ["not prepared here", ""];
+pub(super) const UNTRUSTED: [&str; 2] = ["lies, so its count proves nothing", "lies"];
 
 pub(super) const TREE: &str = "Block tree";
 pub(super) const EMPTY: &str = "empty";
@@ -48,6 +54,8 @@ pub(super) const QC: &str = "QC";
 pub(super) const QC_LEGEND: &str = "QC: a quorum's votes for the parent";
 pub(super) const PROPOSED: &str = "proposed";
 pub(super) const PREPARED: &str = "prepared";
+pub(super) const CERTIFIED: &str = "certified";
+pub(super) const ACCEPTED: &str = "accepted";
 pub(super) const LOCKED: &str = "locked";
 
 /// Describes a message and whether it arrived.
@@ -70,6 +78,10 @@ fn format_time(time: Time) -> String {
         ..10_000_000 => format!("{} ms", FixedDecimal(time.0 as f64 / 1_000.0, 1)),
         _ => format!("{} s", FixedDecimal(time.0 as f64 / 1_000_000.0, 3)),
     }
+}
+
+pub(super) fn twin(peers: &str) -> String {
+    format!("its twin talks to {peers}")
 }
 
 pub(super) fn state_hash(digest: Digest) -> String {
@@ -138,9 +150,65 @@ pub(super) fn standing(standing: Standing) -> String {
     }
 }
 
-/// A replica's last executed request, in a long and a short form.
-pub(super) fn executed(request: &str) -> [String; 2] {
-    [format!("executed {request}"), format!("✓ {request}")]
+/// Like [`standing`], from the longest form to the shortest.
+pub(super) fn standings(result: Standing) -> [String; 3] {
+    let [shorter, shortest] = match result {
+        Standing::Short { has, needs, .. } => [format!("{has} of {needs}"), format!("{has}/{needs}")],
+        Standing::Waiting(_) => ["waits".into(), "…".into()],
+        Standing::Reached(_) => ["✓".into(), "✓".into()],
+        Standing::Conflict => ["differs".into(), "≠".into()],
+    };
+    [standing(result), shorter, shortest]
+}
+
+/// The decision that the tallies in `columns` are about, in a long and a short form.
+pub(super) fn vote_position(view: &View, columns: &TallyColumns, index: Option<LogIndex>) -> [String; 2] {
+    match (columns.topic, view.protocol_name()) {
+        (Topic::Batch(index), ProtocolName::Raft) => [format!("entry {}", index.0), format!("#{}", index.0)],
+        (Topic::Batch(index), ProtocolName::Paxos) => [instance(&index.0.to_string()), format!("#{}", index.0)],
+        // A batch may hold any number of entries, so its position can differ from the index of its column.
+        (Topic::Batch(sequence), _) if index.is_some_and(|index| index.0 != sequence.0) => {
+            [format!("batch {}", sequence.0), sequence.to_string()]
+        }
+        (Topic::Batch(sequence), _) => [format!("position {}", sequence.0), sequence.to_string()],
+        (Topic::Block | Topic::Leader | Topic::Checkpoint | Topic::ModeSwitch, _) => {
+            [columns.subject.clone().unwrap_or_default(), columns.subject.clone().unwrap_or_default()]
+        }
+    }
+}
+
+/// The heading of one row of seats, from the longest form to the shortest: `position 4: prepare (3 needed)`.
+pub(super) fn vote_headings([long, short]: &[String; 2], label: &str, needed: u32) -> [String; 5] {
+    // The position and the label of a fetched state both have its hash.
+    let is_repeated = |position: &str| position.rsplit(' ').next().is_some_and(|end| label.contains(end));
+    let named = |position: &str| if is_repeated(position) { label.to_owned() } else { format!("{position}: {label}") };
+    [format!("{} ({needed} needed)", named(long)), named(long), named(short), label.into(), short.clone()]
+}
+
+/// A node's vote in its current term, in a long and a short form.
+pub(super) fn vote_cast(candidate: &str, term_word: &str, own_term: Term) -> [String; 2] {
+    [format!("voted for {candidate} in {}", term(term_word, own_term)), format!("voted for {candidate}")]
+}
+
+pub(super) fn no_vote(term_word: &str, own_term: Term) -> String {
+    format!("no vote in {}", term(term_word, own_term))
+}
+
+/// Introduces the proposal of a new view, from the longest form to the shortest.
+pub(super) fn conclusions(view: Term, relies_on_one_proof: bool) -> Vec<String> {
+    let proposes = format!("{} proposes", term("view", view));
+    let mut texts = vec![format!("so {proposes}"), proposes, "so:".into()];
+    if relies_on_one_proof {
+        let longest = format!("One proof is enough, {}", texts[0]);
+        texts.splice(0..0, [longest, "One proof is enough to keep it:".into(), "One proof suffices:".into()]);
+    }
+    texts
+}
+
+/// The entries that a log lacks, from the longest form to the shortest.
+pub(super) fn missing(first: LogIndex, last: LogIndex) -> [String; 3] {
+    let range = format!("{}–{}", first.0, last.0);
+    [format!("lacks entries {range}"), format!("lacks {range}"), format!("−{}", last.0 + 1 - first.0)]
 }
 
 /// The accessible name and the tooltip of a tally.
@@ -165,7 +233,7 @@ pub(super) fn describe_tally(node: NodeId, tally: &Tally, names: &Names) -> Stri
 
 /// The heading of a column in the table of a new view: `s15` or `s1–14`.
 pub(super) fn sequences(ReportColumn { first, last, .. }: &ReportColumn) -> String {
-    if first == last { first.to_string() } else { format!("{first}–{}", last.0) }
+    if first == last { format!("no. {}", first.0) } else { format!("no. {}–{}", first.0, last.0) }
 }
 
 /// A replica's report in `column`. It names its view if that decides between different batches.
@@ -178,6 +246,7 @@ pub(super) fn report(column: &ReportColumn, report: &Report) -> String {
             let is_contested = column.reports.iter().any(is_rival);
             if is_contested { format!("{} {label}", short_term("view", *term)) } else { label.clone() }
         }
+        Report::Matching { count: 2, .. } if length == 2 => "both".into(),
         Report::Matching { count, .. } if *count == length => format!("all {count}"),
         Report::Matching { count, .. } => format!("{count} of {length}"),
     }
@@ -239,17 +308,13 @@ pub(super) fn short_term(term_word: &str, term: Term) -> String {
 }
 
 /// The legend of a small log cell.
-pub(super) fn cell_legend(term_word: &str) -> String {
-    format!("{}: {}", short_term(term_word, Term(1)), term(term_word, Term(1)))
+pub(super) fn cell_legend(term_word: &str, example: Term) -> String {
+    format!("{}: {}", short_term(term_word, example), term(term_word, example))
 }
 
 /// The text of a cell. A retry omits its command, which would look like a second write.
 pub(super) fn cell_text(value: &ShownValue) -> &str {
-    match value.retries {
-        0 => &value.label,
-        1 => "retry",
-        _ => "retries",
-    }
+    if value.is_retry { "retry" } else { &value.label }
 }
 
 /// The state in a snapshot, from the longest form to the shortest: `x=3 y=2`, `x=3 (+1)`, `2 keys`.
@@ -288,8 +353,8 @@ fn entries_up_to(last: LogIndex) -> String {
 }
 
 /// The entries that a snapshot covers, from the longest form to the shortest.
-pub(super) fn snapshot_titles(last_index: LogIndex) -> [String; 3] {
-    [format!("snapshot 1–{}", last_index.0), SNAPSHOT.into(), covered_range(last_index)]
+pub(super) fn snapshot_titles(last_index: LogIndex) -> [String; 2] {
+    [format!("snapshot 1–{}", last_index.0), covered_range(last_index)]
 }
 
 /// The entries that a snapshot covers: `1–16`.
@@ -300,19 +365,6 @@ pub(super) fn covered_range(last_index: LogIndex) -> String {
 /// The name of a snapshot or of a part of it, with the entries that it covers: `snapshot 1–16`.
 pub(super) fn covering(name: &str, last_index: LogIndex) -> String {
     format!("{name} 1–{}", last_index.0)
-}
-
-/// A snapshot on one line, from the longest form to the shortest: `1–16: x=6 y=7`, `1–16: x=6 (+1)`, `1–16`.
-pub(super) fn snapshot_lines(last_index: LogIndex, contents: Option<&SnapshotContents>) -> Vec<String> {
-    let range = format!("1–{}", last_index.0);
-    let mut lines = Vec::new();
-    if let Some(contents) = contents {
-        for state in snapshot_states(contents).take(contents.values.len()) {
-            lines.push(format!("{range}: {state}"));
-        }
-    }
-    lines.push(range);
-    lines
 }
 
 /// Names the nodes that a Byzantine node has told a value: `told n2, n3`.

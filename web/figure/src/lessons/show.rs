@@ -6,12 +6,13 @@ use quorumscope_lesson::{SourceFile, SpannedString};
 use super::Error;
 use crate::Panel;
 use crate::draw::cluster::Details;
+use crate::draw::logs::TableParts;
 
 /// Groups of mutually exclusive panels: those for the picture, and those below it.
 const PANEL_GROUPS: [&[&str]; 2] = [&["cluster", "lanes", "round"], &["log", "board"]];
 
 /// The transport bar, and the details of the cluster's picture.
-const DETAILS: [&str; 12] = [
+const DETAILS: [&str; 11] = [
     "timeline",
     "terms",
     "roles",
@@ -20,7 +21,6 @@ const DETAILS: [&str; 12] = [
     "clients",
     "heartbeats",
     "values",
-    "entries",
     "quorums",
     "commits",
     "legend",
@@ -42,7 +42,7 @@ pub enum Panels {
 pub struct PageDisplay {
     /// The picture: the cluster, lanes or a round.
     pub picture: Panel,
-    /// The logs or the board, below the picture.
+    /// The logs or the board. They share the cluster's picture if `details` has a table, and are below it otherwise.
     pub below: Option<Panel>,
     /// The panels on a large screen.
     pub large: Panels,
@@ -79,36 +79,39 @@ impl PageDisplay {
         let first_position = |group: &[&str]| names.iter().position(|listed| group.contains(&listed.text.as_str()));
         // A chain of blocks is flat enough to fit below any picture.
         let is_flat = below == Some(Panel::Board) && protocol == ProtocolName::HotStuff;
+        let is_cluster = picture.is_none_or(|picture| picture == Panel::Cluster);
+        let table = match names {
+            _ if !is_cluster => None,
+            [] => Some(TableParts::LOGS_AND_VOTES),
+            _ => TableParts::chosen(protocol, shows),
+        };
         let (large, small) = match PANEL_GROUPS.map(first_position) {
             [_, None] => (Panels::Picture, Panels::Picture),
             [None, Some(_)] => (Panels::Table, Panels::Table),
             [Some(_), Some(_)] if is_flat => (Panels::Both, Panels::Both),
             [Some(picture_position), Some(table_position)] if picture_position < table_position => {
-                (Panels::Both, Panels::Picture)
+                (Panels::Both, if table.is_some() { Panels::Both } else { Panels::Picture })
             }
             [Some(_), Some(_)] => (Panels::Both, Panels::Table),
         };
 
         let [picture_name, table_name] = panels;
         let mut panel_names = vec![picture_name.unwrap_or("cluster")];
-        if let Some(name) = table_name {
+        if let Some(name) = table_name
+            && table.is_none_or(|parts| parts.logs)
+        {
             panel_names.push(name);
         }
         // A lesson that selects nothing uses the laboratory's defaults.
-        let mut details = Details::for_lesson(|name| {
-            shows(name) || (names.is_empty() && !["values", "entries", "quorums"].contains(&name))
-        });
-        // The board of these protocols has the tallies already.
-        if below == Some(Panel::Board) && matches!(protocol, ProtocolName::Pbft | ProtocolName::Hybrid) {
-            details.tallies = false;
-        }
+        let details =
+            Details::for_lesson(|name| shows(name) || (names.is_empty() && !["values", "quorums"].contains(&name)));
         Ok(Self {
             picture: picture.unwrap_or(Panel::Cluster),
             below,
             large,
             small,
             timeline: shows("timeline"),
-            details,
+            details: Details { table, ..details },
             panels: panel_names.join(" "),
         })
     }

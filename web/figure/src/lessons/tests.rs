@@ -229,7 +229,8 @@ fn small_screen_shows_panel_that_is_named_first() {
         ("\"cluster\"", (Panels::Picture, Panels::Picture)),
         ("\"log\"", (Panels::Table, Panels::Table)),
         ("\"log\", \"cluster\"", (Panels::Both, Panels::Table)),
-        ("\"cluster\", \"log\"", (Panels::Both, Panels::Picture)),
+        ("\"cluster\", \"log\"", (Panels::Both, Panels::Both)),
+        ("\"lanes\", \"log\"", (Panels::Both, Panels::Picture)),
     ] {
         let lesson = Lesson::read(&example().replace("\"cluster\"", show)).expect(show);
         assert_eq!((lesson.slides[0].show.large, lesson.slides[0].show.small), expected, "{show}");

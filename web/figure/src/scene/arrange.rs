@@ -32,8 +32,6 @@ pub(super) struct NodeExtent {
     pub font_size: f64,
     /// The number of lines in the label.
     pub label_lines: usize,
-    /// Whether a label with a log gets no more height than it takes.
-    pub is_tight: bool,
 }
 
 /// The box and node positions of one group.
@@ -79,10 +77,7 @@ impl NodeExtent {
             1 => 8.0,
             _ => 11.5,
         };
-        let mut height = self.label_lines as f64 * self.font_size * 1.25 + 2.0;
-        if self.is_tight && self.label_lines > 1 {
-            height -= self.font_size;
-        }
+        let height = self.label_lines as f64 * self.font_size * 1.25 + 2.0;
         (self.font_size * width_em, height)
     }
 }

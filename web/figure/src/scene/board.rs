@@ -48,7 +48,7 @@ pub fn lay_out_tree(tree: &Tree) -> TreeLayout {
 /// The main chain: the newest certified block, its ancestors, and one branch of its descendants.
 fn main_chain(blocks: &[Block]) -> Vec<usize> {
     let mut chain = Vec::new();
-    let mut ancestor = blocks.iter().rposition(|block| block.certified).or(blocks.len().checked_sub(1));
+    let mut ancestor = blocks.iter().rposition(|block| !block.certified.is_empty()).or(blocks.len().checked_sub(1));
     let certified = ancestor;
     while let Some(index) = ancestor {
         chain.push(index);
@@ -67,7 +67,7 @@ fn main_chain(blocks: &[Block]) -> Vec<usize> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use quorumscope_core::types::Term;
+    use quorumscope_core::types::{NodeId, Term};
 
     fn block(term: u64, parent: Option<usize>, certified: bool) -> Block {
         Block {
@@ -75,7 +75,8 @@ mod tests {
             twin: 0,
             parent,
             commands: Vec::new(),
-            certified,
+            holders: Vec::new(),
+            certified: if certified { vec![NodeId(1)] } else { Vec::new() },
             committed: Vec::new(),
             locked: Vec::new(),
             high: Vec::new(),

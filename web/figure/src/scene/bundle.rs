@@ -103,6 +103,12 @@ impl Bundle {
             && self.label.request == other.label.request
     }
 
+    /// Whether the labels of both bundles say the same, apart from their counts.
+    #[must_use]
+    pub fn says_the_same_as(&self, other: &Self) -> bool {
+        self.has_same_name(other) && self.label.values == other.label.values
+    }
+
     /// Whether both bundles are copies of what one sender tells several receivers.
     #[must_use]
     pub fn is_same_broadcast(&self, other: &Self) -> bool {

@@ -1,13 +1,15 @@
 //! Chooses the columns of the log table.
 //!
 //! If the logs fit, each index has a column. Otherwise the table shows a window of indexes and those at which the logs
-//! diverge, and folds each range in between into one column.
+//! diverge, and folds each range in between into one column. A table that has no space for folds has only the window.
+//! Sessions and other internal entries are the first to lose their columns.
 
 use quorumscope_core::entry::{Entry, EntryKind};
 use quorumscope_core::types::LogIndex;
 use quorumscope_lab::state::NodeView;
 use quorumscope_view::View;
 use quorumscope_view::members::MemberStatus;
+use quorumscope_view::view_model::{self, NodeLog};
 
 use super::ring::find_conflict;
 
@@ -74,7 +76,7 @@ impl Divergence {
         let mismatch = view.nodes.values().skip(1).filter_map(first_mismatch).min();
 
         let members = view.members();
-        let last = longest_log_length(view);
+        let last = view.nodes.values().map(|node| node.last_index().0).max().unwrap_or(0);
         let mut first = mismatch;
         for (id, node) in view.nodes.iter() {
             let status = view.member_status_in(*id, &members);
@@ -97,6 +99,8 @@ pub struct Extent {
     pub last: u64,
     snapshot_columns: u64,
     index_columns: u64,
+    /// Whether the indexes without a column of their own are left out, instead of folded.
+    is_window: bool,
 }
 
 impl Extent {
@@ -108,7 +112,13 @@ impl Extent {
         let needed = unfolded_count(view);
         if needed <= max_columns {
             let snapshot_columns = needed - last;
-            return Self { first: 1, last, snapshot_columns, index_columns: max_columns - snapshot_columns };
+            return Self {
+                first: 1,
+                last,
+                snapshot_columns,
+                index_columns: max_columns - snapshot_columns,
+                is_window: false,
+            };
         }
         let has_snapshot = view.nodes.values().any(|node| node.snapshot.is_some() || node.base.index.0 > 0);
         let snapshot_columns = if !has_snapshot {
@@ -119,23 +129,45 @@ impl Extent {
             1
         };
         let first = view.nodes.values().map(|node| node.base.index.0).min().unwrap_or(0) + 1;
-        Self { first, last, snapshot_columns, index_columns: max_columns.max(MIN_FOLDED_COLUMNS) - snapshot_columns }
+        Self {
+            first,
+            last,
+            snapshot_columns,
+            index_columns: max_columns.max(MIN_FOLDED_COLUMNS) - snapshot_columns,
+            is_window: false,
+        }
+    }
+
+    /// The extent of a table of `count` columns without folds. If `shows_snapshots` is true and a node has one, the
+    /// first columns are theirs.
+    #[must_use]
+    pub fn window(view: &View, count: u64, shows_snapshots: bool) -> Self {
+        let has_snapshot = view.nodes.values().any(|node| node.snapshot.is_some());
+        let snapshot_columns = if shows_snapshots && has_snapshot { count.min(2) } else { 0 };
+        let index_columns = count - snapshot_columns;
+        Self { first: 1, last: longest_log_length(view), snapshot_columns, index_columns, is_window: true }
     }
 
     /// Whether there are more indexes than columns.
     #[must_use]
     pub fn is_folded(self) -> bool {
-        self.last + 1 - self.first > self.index_columns
+        self.index_columns > 0 && self.last + 1 - self.first > self.index_columns
     }
 
     /// Chooses the columns. The window ends at `scroll`, or else follows the end of the longest log.
     #[must_use]
-    pub fn columns(self, divergence: Divergence, scroll: Option<LogIndex>) -> Vec<Column> {
+    pub fn columns(self, view: &View, divergence: Divergence, scroll: Option<LogIndex>) -> Vec<Column> {
         let mut columns = vec![Column::Snapshot; self.snapshot_columns as usize];
         if !self.is_folded() {
             columns.extend((0..self.index_columns).map(|offset| Column::Index(LogIndex(self.first + offset))));
             return columns;
         }
+        if self.is_window {
+            let end = scroll.or(divergence.conflict).map_or(self.last, |index| index.0.clamp(self.first, self.last));
+            columns.extend(self.window_ending_at(view, end).into_iter().map(Column::Index));
+            return columns;
+        }
+
         let max_columns = self.snapshot_columns + self.index_columns;
         let last_shown = if max_columns >= MIN_WIDE_COLUMNS { self.last + 1 } else { self.last };
         if let Some(column) = column_for_range(self.first, last_shown) {
@@ -155,6 +187,9 @@ impl Extent {
         {
             show_index(first.previous().0);
         }
+        for index in preceding_requests(view, anchor).take(max_columns as usize) {
+            show_index(index);
+        }
         for distance in 1..max_columns {
             show_index(anchor.saturating_sub(distance));
         }
@@ -163,6 +198,25 @@ impl Extent {
         }
         columns
     }
+
+    /// The indexes of a window that includes `end`. Later ones fill it if the earlier ones are too few.
+    fn window_ending_at(self, view: &View, end: u64) -> Vec<LogIndex> {
+        let count = self.index_columns as usize;
+        let mut indexes: Vec<u64> = [end].into_iter().chain(preceding_requests(view, end)).take(count).collect();
+        indexes.reverse();
+        indexes.extend((end + 1..).take(count - indexes.len()));
+        indexes.into_iter().map(LogIndex).collect()
+    }
+}
+
+/// The indexes shortly before `index` that do not hold only internal entries, newest first.
+fn preceding_requests(view: &View, index: u64) -> impl Iterator<Item = u64> {
+    /// A class of 100 phones adds about 200 internal entries while it joins.
+    const SEARCH_DEPTH: usize = 256;
+    (1..index).rev().take(SEARCH_DEPTH).filter(|index| {
+        let mut entries = view.nodes.values().filter_map(|node| node.entry(LogIndex(*index))).peekable();
+        entries.peek().is_none() || entries.any(|entry| !view_model::is_internal(entry.borrowed()))
+    })
 }
 
 /// The number of columns that show every index. A snapshot needs two of its own if it has not replaced as many entries.
@@ -172,8 +226,9 @@ pub fn unfolded_count(view: &View) -> u64 {
     longest_log_length(view) + if lacks_space { 2 } else { 0 }
 }
 
+/// The length of the longest log, with the values that its node has only accepted.
 fn longest_log_length(view: &View) -> u64 {
-    view.nodes.values().map(|node| node.last_index().0).max().unwrap_or(0)
+    view.nodes.values().map(|node| NodeLog::new(view, node).last_index().0).max().unwrap_or(0)
 }
 
 /// The column for the indexes from `first` to `last`, if there are any.

@@ -63,11 +63,27 @@ pub struct Space {
     pub reserved: (f64, f64),
     /// The font size of node labels, in pixels.
     pub font_size: f64,
+    /// The smallest font size of any text but a chosen name, in pixels. A text that would have to be smaller is left out.
+    pub min_font_size: f64,
+}
+
+impl Space {
+    /// The font size of a text that is `scale` times as large as the node labels, in pixels.
+    #[must_use]
+    pub fn text_size(self, scale: f64) -> f64 {
+        (self.font_size * scale).max(self.min_font_size)
+    }
+
+    /// Whether clients are placed below the nodes instead of beside them.
+    #[must_use]
+    pub fn is_narrow(self) -> bool {
+        self.size.width < NARROW.max(NARROW_EM * self.font_size)
+    }
 }
 
 impl From<Size> for Space {
     fn from(size: Size) -> Self {
-        Self { size, reserved: (0.0, 0.0), font_size: 12.0 }
+        Self { size, reserved: (0.0, 0.0), font_size: 12.0, min_font_size: names::MIN_FONT_SIZE }
     }
 }
 
@@ -80,8 +96,8 @@ pub struct Participants {
     pub clients: Vec<ClientId>,
     /// The number of lines in a node's label.
     pub label_lines: usize,
-    /// Whether each label ends with a log. Its lines include a margin, which a picture gives up before it scrolls.
-    pub has_logs: bool,
+    /// Whether a table shares the picture. The nodes then shrink before the picture scrolls.
+    pub has_table: bool,
     /// The report above the nodes.
     pub banner: Option<Banner>,
     /// The names and zones to reserve space for.
@@ -191,14 +207,18 @@ pub const MAX_RING_NODES: usize = 9;
 /// The smallest radius of a node on the page, in pixels. It makes a touch target of 44 pixels.
 pub const MIN_RADIUS: f64 = 22.0;
 
+/// The smallest radius of a node that shares the picture with a table. It still holds the node's ID.
+const MIN_RADIUS_BESIDE_TABLE: f64 = 12.0;
+
 /// The duration of the transition when a partition changes, in milliseconds of real time.
 pub const TRANSITION_MS: f64 = 600.0;
 
 /// How far a node's timer and selection halo extend beyond its circle, in pixels.
 pub const RIM_WIDTH: f64 = 11.0;
 
-/// Below this width, clients are placed below the nodes instead of beside them.
+/// The widths below which a picture is narrow, in pixels and in multiples of the font size.
 pub const NARROW: f64 = 560.0;
+const NARROW_EM: f64 = 39.0;
 
 /// The space beside and above the title of a zone, in pixels.
 pub(super) const TITLE_INSET: Point = Point::new(7.0, 3.0);
@@ -228,23 +248,17 @@ impl Layout {
     /// [`MIN_RADIUS`], or if their names would leave no space for their labels.
     #[must_use]
     pub fn without_scrolling(space: Space, participants: &Participants) -> Option<Self> {
-        let mut layout = Self::new(space, participants);
-        if layout.radius < MIN_RADIUS && participants.has_logs {
-            layout = Self::arranged(space, participants, true);
-        }
-        if layout.is_legible || layout.nodes.len() > MAX_RING_NODES { Some(layout) } else { None }
+        let layout = Self::new(space, participants);
+        let may_be_small =
+            participants.has_table && layout.radius >= MIN_RADIUS_BESIDE_TABLE && layout.zones.is_empty();
+        if layout.is_legible || may_be_small || layout.nodes.len() > MAX_RING_NODES { Some(layout) } else { None }
     }
 
     /// Lays out the nodes and clients of `participants` within `space`, and shrinks the nodes if necessary.
     #[must_use]
     pub fn new(space: Space, participants: &Participants) -> Self {
-        Self::arranged(space, participants, false)
-    }
-
-    /// Like [`new`](Self::new). If `is_tight`, the logs have no margin.
-    fn arranged(space: Space, participants: &Participants, is_tight: bool) -> Self {
-        let Space { size, reserved: (reserved_top, reserved_bottom), font_size } = space;
-        let is_narrow = size.width < NARROW;
+        let Space { size, reserved: (reserved_top, reserved_bottom), font_size, .. } = space;
+        let is_narrow = space.is_narrow();
         let bottom = size.height - reserved_bottom - MARGIN;
         let client_radius = font_size * if is_narrow { 1.3 } else { 1.55 };
         let banner = participants.banner.map(|banner| banner_bounds(banner, space));
@@ -268,7 +282,7 @@ impl Layout {
 
         let node_count = participants.groups.iter().map(Vec::len).sum();
         let radius = preferred_radius(space, node_count, participants.label_lines);
-        let extent = NodeExtent { radius, font_size, label_lines: participants.label_lines, is_tight };
+        let extent = NodeExtent { radius, font_size, label_lines: participants.label_lines };
         let has_cells = !participants.names.nodes.is_empty() || !participants.names.zones().is_empty();
         let cells = if has_cells { cells::arrange(participants, area, extent) } else { None };
         let Arrangement { radius, nodes: placed_nodes, zones, sides, has_label_space, is_complete } = match cells {
@@ -297,7 +311,7 @@ impl Layout {
                 let y = (sides_top - 3.5 * client_radius).max(area.from.y + client_radius);
                 Point::new(sides[index].bounds.center().x, y)
             } else {
-                client_position(index, client_count, size, bottom, client_extent)
+                client_position(index, client_count, space, bottom, client_extent)
             };
             clients.push((*client, position));
         }
@@ -474,7 +488,7 @@ fn arrange_rings(participants: &Participants, area: Bounds, extent: NodeExtent) 
 /// The font of a client's name.
 #[must_use]
 pub fn client_font(space: Space) -> Font {
-    font(FOREGROUND, (space.font_size * 0.9).max(11.0)).bold()
+    font(FOREGROUND, space.text_size(0.9).max(11.0)).bold()
 }
 
 /// Wraps the names of all clients, if any of them has a chosen name.
@@ -486,7 +500,7 @@ fn fit_client_names(participants: &Participants, space: Space, client_radius: f6
     }
     let font = client_font(space);
     // In a narrow picture, the clients share one row, and each further line is taken from the nodes.
-    let (width, max_lines) = if space.size.width < NARROW {
+    let (width, max_lines) = if space.is_narrow() {
         let share = (space.size.width / 2.0 - 2.0 * client_radius) / clients.len().div_ceil(2) as f64;
         ((share - 3.0).min(font.size * 9.7), 2.0)
     } else {
@@ -519,7 +533,7 @@ impl ClientExtent {
 
 /// The box of `banner` at the top of the picture.
 fn banner_bounds(banner: Banner, space: Space) -> Bounds {
-    let Space { size, reserved: (reserved_top, _), font_size } = space;
+    let Space { size, reserved: (reserved_top, _), font_size, .. } = space;
     let height_em = match banner {
         Banner::Violation if size.height < font_size * 27.0 => 1.9,
         Banner::Violation => 4.0,
@@ -543,9 +557,10 @@ fn client_inset(client_radius: f64) -> f64 {
 }
 
 /// Places clients in the two lower corners, and further ones beside or above them.
-fn client_position(index: usize, count: usize, size: Size, bottom: f64, extent: ClientExtent) -> Point {
+fn client_position(index: usize, count: usize, space: Space, bottom: f64, extent: ClientExtent) -> Point {
+    let size = space.size;
     let ClientExtent { radius, half_width, extra_height } = extent;
-    let is_narrow = size.width < NARROW;
+    let is_narrow = space.is_narrow();
     let available = if is_narrow { size.width / 2.0 - 2.0 * (radius + half_width) } else { size.height * 0.7 };
     let length = if is_narrow { 2.0 * half_width } else { 2.0 * radius + extra_height };
     let gap_count = count.div_ceil(2).max(2) - 1;

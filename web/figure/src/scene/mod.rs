@@ -26,6 +26,7 @@ pub mod route;
 pub mod ruler;
 pub mod sides;
 pub mod stale_read;
+pub mod step;
 pub mod steps;
 pub mod table;
 pub mod zones;

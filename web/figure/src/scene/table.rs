@@ -14,7 +14,7 @@ use quorumscope_lab::state::{Liveness, NodeView};
 use quorumscope_view::View;
 use quorumscope_view::members::MemberStatus;
 use quorumscope_view::snapshots::SnapshotContents;
-use quorumscope_view::view_model::{self, NodeLog, RingStyle, ShownValue};
+use quorumscope_view::view_model::{self, LogSlot, NodeLog, RingStyle, ShownValue};
 
 use super::columns::{Column, Divergence, Extent};
 use super::ring::hue_in;
@@ -33,6 +33,17 @@ pub struct Table {
     pub unknown_commits: Option<(LogIndex, LogIndex)>,
     /// One row per node, zone by zone.
     pub rows: Vec<Row>,
+}
+
+impl Table {
+    /// Removes the marks of nextIndex and matchIndex, and those of entries that are not on disk yet.
+    pub fn hide_progress(&mut self) {
+        for cell in self.rows.iter_mut().flat_map(|row| &mut row.cells) {
+            cell.is_next_index = false;
+            cell.is_match_index = false;
+            cell.hides_durability = true;
+        }
+    }
 }
 
 /// One node's log.
@@ -60,17 +71,19 @@ pub struct Row {
     pub retained_columns: u64,
     /// A snapshot that is being transferred to the node.
     pub incoming_snapshot: Option<IncomingSnapshot>,
-    /// One cell per column.
+    /// The first and the last index that the node lacks, if its log ends before the columns that a table has.
+    pub missing: Option<(LogIndex, LogIndex)>,
+    /// One cell per column that a snapshot has not replaced.
     pub cells: Vec<Cell>,
 }
 
 /// A snapshot transfer in progress, drawn in place of the cells that it will fill.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct IncomingSnapshot {
-    /// The number of cells before the snapshot.
-    pub cells_before: usize,
-    /// The number of cells that the snapshot covers.
-    pub cell_count: usize,
+    /// The first column that the snapshot covers.
+    pub first_column: usize,
+    /// The number of columns that it covers.
+    pub column_count: usize,
     /// The progress of the transfer, as known to the leader or, under a Byzantine protocol, to the receiver.
     pub transfer: TransferProgress,
 }
@@ -84,8 +97,14 @@ pub struct Cell {
     pub count: u64,
     /// Whether the node knows that the entry is committed.
     pub committed: bool,
+    /// Whether the node has only accepted the value, and appends it to its log once it is committed.
+    pub is_accepted: bool,
+    /// Whether the node has a quorum's votes for an accepted value.
+    pub is_prepared: bool,
     /// Whether the node has persisted the entry.
     pub durable: bool,
+    /// Whether the entry looks the same before it is persisted.
+    pub hides_durability: bool,
     /// Whether this is the leader's nextIndex for the node.
     pub is_next_index: bool,
     /// Whether this is the leader's matchIndex for the node.
@@ -96,7 +115,7 @@ pub struct Cell {
 #[must_use]
 pub fn table(view: &View, extent: Extent, scroll: Option<LogIndex>) -> Table {
     let divergence = Divergence::find(view);
-    let columns = extent.columns(divergence, scroll);
+    let columns = extent.columns(view, divergence, scroll);
     // Use the leader with the highest term, because a deposed leader may not have stepped down yet.
     let leader = view.leader().and_then(|id| view.nodes.get(&id));
     let members = view.members();
@@ -130,14 +149,23 @@ fn build_row(
     let mut cells = Vec::new();
     for column in log_columns {
         let index = column.first();
-        let entry = if *column == Column::Index(index) { node.entry(index) } else { None };
+        let is_single = *column == Column::Index(index);
+        let accepted = if is_single && node.entry(index).is_none() { log.entry(index) } else { None };
+        let entry = match accepted {
+            Some(entry) => Some(Arc::new(entry.clone())),
+            None if is_single => node.entry(index).cloned(),
+            None => None,
+        };
         let last_held = column.last().min(node.last_index());
         let before_first_held = index.previous().max(node.base.index);
         cells.push(Cell {
-            entry: entry.map(|entry| (Arc::clone(entry), log.value(entry.borrowed()))),
+            entry: entry.map(|entry| (Arc::clone(&entry), log.value(entry.borrowed()))),
+            is_accepted: accepted.is_some(),
+            is_prepared: accepted.is_some() && matches!(log.slot(index), LogSlot::Prepared(_)),
             count: last_held.0.saturating_sub(before_first_held.0),
             committed: log.is_committed(index),
-            durable: index <= node.durable,
+            hides_durability: false,
+            durable: accepted.is_some() || index <= node.durable,
             is_next_index: progress.is_some_and(|progress| progress.next == index),
             is_match_index: progress.is_some_and(|progress| progress.matched == index),
         });
@@ -151,7 +179,13 @@ fn build_row(
     let snapshot = node.snapshot.as_ref().map_or(LogIndex::ZERO, |meta| meta.index);
     let is_leader =
         node.liveness == Liveness::Up && view.is_leader(node) && view.role_display(node).ring == RingStyle::Crowned;
+    let first_missing = log.last_index().next();
+    let longest = view.nodes.values().map(NodeView::last_index).max().unwrap_or_default();
+    let is_member = !matches!(membership, MemberStatus::Spare | MemberStatus::Standby | MemberStatus::Retired);
+    let ends_before_columns = log_columns.first().is_none_or(|column| first_missing < column.first());
+    let is_missing = is_member && ends_before_columns && first_missing < longest && !columns.is_empty();
     Row {
+        missing: is_missing.then_some((first_missing, longest)),
         node: id,
         is_running: is_running(node),
         is_leader,
@@ -162,7 +196,7 @@ fn build_row(
         snapshot,
         contents: view.snapshots.contents_at_node(node).cloned(),
         retained_columns: log_columns.iter().filter(|column| column.last() <= snapshot).count() as u64,
-        incoming_snapshot: transfer.and_then(|transfer| incoming_snapshot(transfer, node, log_columns)),
+        incoming_snapshot: transfer.and_then(|transfer| incoming_snapshot(transfer, node, columns)),
         cells,
     }
 }
@@ -176,12 +210,17 @@ fn unknown_commits(view: &View) -> Option<(LogIndex, LogIndex)> {
 }
 
 fn incoming_snapshot(transfer: TransferProgress, node: &NodeView, columns: &[Column]) -> Option<IncomingSnapshot> {
-    let cells_before = columns.iter().filter(|column| column.first() <= node.last_index()).count();
-    let cell_count = columns.iter().skip(cells_before).filter(|column| column.first() <= transfer.index).count();
-    if cell_count > 0 { Some(IncomingSnapshot { cells_before, cell_count, transfer }) } else { None }
+    let held_count = columns.iter().filter(|column| column.first() <= node.last_index()).count();
+    let covered_count = columns.iter().filter(|column| column.first() <= transfer.index).count();
+    // If the table has no column for an index that the node lacks, the transfer takes those of the snapshots.
+    let snapshot_count = columns.iter().filter(|column| **column == Column::Snapshot).count();
+    let (first_column, end) =
+        if covered_count > held_count { (held_count, covered_count) } else { (0, snapshot_count) };
+    (end > first_column).then_some(IncomingSnapshot { first_column, column_count: end - first_column, transfer })
 }
 
-fn is_running(node: &NodeView) -> bool {
+/// Whether a node is up or paused.
+pub(crate) fn is_running(node: &NodeView) -> bool {
     matches!(node.liveness, Liveness::Up | Liveness::Paused)
 }
 
@@ -318,7 +357,7 @@ mod tests {
             vec![Progress { node: NodeId(1), next, matched, probing: false, snapshot: Some(transfer) }];
         view.nodes.insert(NodeId(2), leader);
         let rows = table(&view, 10).rows;
-        assert_eq!(rows[0].incoming_snapshot, Some(IncomingSnapshot { cells_before: 2, cell_count: 4, transfer }));
+        assert_eq!(rows[0].incoming_snapshot, Some(IncomingSnapshot { first_column: 2, column_count: 4, transfer }));
         assert_eq!(rows[1].incoming_snapshot, None);
     }
 
@@ -330,7 +369,7 @@ mod tests {
         view.nodes.get_mut(&NodeId(1)).expect("the node").status.detail = Some(Box::new(Detail::Pbft(replica)));
         assert_eq!(
             table(&view, 10).rows[0].incoming_snapshot,
-            Some(IncomingSnapshot { cells_before: 2, cell_count: 4, transfer })
+            Some(IncomingSnapshot { first_column: 2, column_count: 4, transfer })
         );
     }
 }

@@ -27,6 +27,8 @@ pub const ACCENT: Colour = Colour(&["accent", "#2f5fd0", "#9db8ff", "var(--ring)
 pub const GOOD: Colour = Colour(&["good", "#14774a", "#62c99a", "var(--ok)"]);
 /// A warning.
 pub const WARN: Colour = Colour(&["warn", "#855800", "#e7b752", "var(--warn)"]);
+/// The background of what a sentence is about.
+pub const HIGHLIGHT: Colour = Colour(&["highlight", "#ffc933", "#c9a23f", "var(--highlight)"]);
 /// A fault.
 pub const BAD: Colour = Colour(&["bad", "#c22a35", "#ff7b76", "var(--bad)"]);
 /// Two values that are committed at one index in the same term, whose colour cannot tell them apart.
@@ -57,7 +59,9 @@ impl Colour {
 
 /// Iterates over all colours.
 pub fn palette() -> impl Iterator<Item = Colour> {
-    [BACKGROUND, SURFACE, FOREGROUND, SOFT, MUTED, FAINT, LINE, ACCENT, GOOD, WARN, BAD].into_iter().chain(TERMS)
+    [BACKGROUND, SURFACE, FOREGROUND, SOFT, MUTED, FAINT, LINE, ACCENT, GOOD, WARN, HIGHLIGHT, BAD]
+        .into_iter()
+        .chain(TERMS)
 }
 
 #[cfg(test)]

@@ -9,13 +9,15 @@ use quorumscope_core::types::Time;
 use quorumscope_lab::protocols::ProtocolName;
 
 use super::text;
+use crate::fault_buttons::view::FaultButton;
 use crate::model::cursor::to_record_time;
 use crate::model::faults::{Fault, Outage};
 use crate::model::{Effect, Laboratory, Notice, Preferences};
 use crate::narration::model::HeldSubject;
+use crate::narration::steps::Mode;
+use crate::notice;
 use crate::scene::motion::Micros;
 use crate::source::{DeliverySizes, Request};
-use crate::{home, notice};
 
 mod demo_client;
 pub mod gaps;
@@ -62,25 +64,10 @@ pub struct LiveStatus {
     pub history_seconds: u64,
     /// Whether the demo client is switched on. `None` if the cluster has none.
     pub demo_client: Option<bool>,
-    /// The buttons that inject a fault. Only a teaching cluster has any.
-    pub fault_buttons: Vec<FaultButton>,
     /// The cluster's protocol.
     pub protocol: ProtocolName,
     /// The names of its nodes.
     pub names: Names,
-}
-
-/// A button that injects a fault into a teaching cluster.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct FaultButton {
-    /// The fault.
-    pub fault: Fault,
-    /// Identifies the button for tests.
-    pub id: &'static str,
-    /// The button's text.
-    pub label: String,
-    /// Whether the fault applies to the cluster now.
-    pub is_enabled: bool,
 }
 
 impl Laboratory {
@@ -98,22 +85,25 @@ impl Laboratory {
             is_sampling: is_following && self.live.pacer.is_sampling(),
             history_seconds: run.cursor.marks.duration_seconds,
             demo_client: if is_teaching { Some(self.live.demo_client.is_on(&run.cursor.view)) } else { None },
-            fault_buttons: if is_teaching { self.fault_buttons() } else { Vec::new() },
             protocol: run.cursor.view.protocol_name(),
             names: run.cursor.view.names.clone(),
         })
     }
 
-    fn fault_buttons(&self) -> Vec<FaultButton> {
-        let view = self.player.run().cursor.timeline.end_view();
-        let button =
-            |fault: Fault, id, label| FaultButton { fault, id, label, is_enabled: fault.commands(view).is_some() };
-        let partition_label = if view.cut.is_empty() { home::text::CUT } else { home::text::HEAL };
-        vec![
-            button(Fault::ReplaceLeader, "crash-leader", home::text::crash_leader_label(view)),
-            button(Fault::TogglePartition, "cut-network", partition_label.into()),
-            button(Fault::LeaveBehind, "leave-behind", home::text::LEAVE_BEHIND.into()),
-        ]
+    /// The buttons that inject a fault. Of the live clusters, only a teaching cluster has any.
+    #[must_use]
+    pub fn fault_buttons(&self, preferences: &Preferences) -> Vec<FaultButton> {
+        let run = self.player.run();
+        if !run.is_live() {
+            return if self.shows_counterexample() { Vec::new() } else { self.player.fault_buttons(&run.cursor.view) };
+        }
+        if run.is_disconnected() || self.is_paced_by_presenter(preferences) || !self.is_teaching_cluster(preferences) {
+            return Vec::new();
+        }
+        let view = run.cursor.timeline.end_view();
+        [Fault::ReplaceLeader, Fault::TogglePartition, Fault::LeaveBehind]
+            .map(|fault| FaultButton::new(fault, view))
+            .into()
     }
 
     /// Injects `fault` into the present state of a teaching cluster, and follows the stream to show its effects.
@@ -258,6 +248,7 @@ impl Laboratory {
     pub(crate) fn return_to_present(&mut self) {
         self.player.playback.following = true;
         self.player.playback.playing = true;
+        self.player.playback.mode = Mode::Continuous;
         // The notice may refer to the past moment that the user was viewing.
         self.player.notice = None;
         self.cancel_replays();

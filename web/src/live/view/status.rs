@@ -2,7 +2,7 @@
 
 use yew::prelude::*;
 
-use crate::live::model::{FaultButton, LiveStatus, Pacing};
+use crate::live::model::{LiveStatus, Pacing};
 use crate::live::text;
 use crate::model::Action;
 use crate::parts::click_handler;
@@ -17,18 +17,7 @@ pub fn live_status((status, on_action): &(LiveStatus, Callback<Action>)) -> Html
         Some(Pacing::RealTime) => (text::REAL_TIME, None),
         None => (text::RECORDING, None),
     };
-    // A disabled button would lose the focus, so a button that cannot act right now only says so.
-    let fault_button = |button: &FaultButton| {
-        html! {
-            <button data-testid={button.id} aria-disabled={(!button.is_enabled).to_string()}
-                onclick={click_handler(on_action, Action::LiveFault(button.fault))}>{ &button.label }</button>
-        }
-    };
     html! {
-        <>
-        if !status.fault_buttons.is_empty() {
-            <div class="live-faults">{ for status.fault_buttons.iter().map(fault_button) }</div>
-        }
         <div class={classes!("live-status", duration.is_some().then_some("slow"))}>
             <b data-testid="playback">{ speed }</b>
             <p>
@@ -44,6 +33,5 @@ pub fn live_status((status, on_action): &(LiveStatus, Callback<Action>)) -> Html
                 </button>
             }
         </div>
-        </>
     }
 }

@@ -1,21 +1,15 @@
 //! Plays a counterexample from caption to caption.
 //!
-//! Playback holds still at each caption so that it can be read, and pauses at the last one. It speeds up between
-//! captions that are far apart, so a long run takes about as long to watch as a short one.
+//! The captions are its steps: playback travels from one to the next at the pace of a reader, and pauses at the last.
 
 use crate::model::cursor::CursorLocation;
 use crate::model::{Effect, Laboratory};
+use crate::narration::steps::Reading;
 use crate::rules::model::PinnedViolation;
 use crate::scene::motion::Micros;
 
 /// A run opens this long before its first caption, in milliseconds of playback: about eight message delays.
 const OPENING_MS: f64 = 8_000.0;
-/// How long playback holds still at a caption, in milliseconds.
-const HOLD_MS: f64 = 2_000.0;
-/// Playback returns to the normal speed this many milliseconds before a caption.
-const APPROACH_MS: f64 = 4_000.0;
-/// The rest of the way from the previous caption takes at most this many milliseconds.
-const TRANSIT_MS: f64 = 4_000.0;
 /// The ratio of the timeline's initial window to the duration of the captions.
 const WINDOW_RATIO: f64 = 1.7;
 
@@ -66,20 +60,19 @@ impl Laboratory {
         }
 
         let Some(next_caption) = pin.caption_times().find(|at| *at > now) else { return target };
-        let previous_caption = pin.caption_times().rfind(|at| *at <= now).unwrap_or(pin.opening_location().time);
-        if self.search.hold_ms > 0.0 {
-            self.search.hold_ms -= elapsed_ms;
+        // A caption describes its own moment, so the picture rests for all of its reading time.
+        if !self.search.reading.read_for(elapsed_ms) {
             return now;
         }
-
+        let speed = self.player.playback.speed;
         // A speed that the user has chosen is left alone.
-        if self.player.playback.speed != self.player.run().scenario.speed() {
+        if speed != self.player.run().scenario.speed() {
             return target.min(next_caption);
         }
-
-        let approach_start = next_caption - self.player.playback.speed.span(APPROACH_MS);
-        let transit_time = now + (approach_start - previous_caption) * elapsed_ms / TRANSIT_MS;
-        target.max(transit_time.min(approach_start)).min(next_caption)
+        self.search
+            .reading
+            .travel(now, CursorLocation::at(next_caption), speed, elapsed_ms)
+            .map_or(now, |location| location.time)
     }
 
     /// Runs after a frame moved the cursor from `previous_time`. Holds at a caption that it has reached, or pauses at
@@ -93,7 +86,11 @@ impl Laboratory {
         if reached_count == pin.counterexample.captions.len() {
             return self.go_to_caption(reached_count - 1);
         }
-        self.search.hold_ms = HOLD_MS;
+        let now = self.player.run().cursor.time;
+        let captions = pin.counterexample.captions.iter();
+        let reached =
+            captions.filter(|caption| Micros::from(caption.at) > previous_time && Micros::from(caption.at) <= now);
+        self.search.reading = Reading::of_words(reached.map(|caption| caption.text.split_whitespace().count()).sum());
         Vec::new()
     }
 }

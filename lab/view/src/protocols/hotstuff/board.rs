@@ -40,7 +40,8 @@ pub(super) fn block_tree(view: &View, max_views: usize) -> Board {
             twin: block_ids.iter().take(index).filter(|(view, _)| view == term).count() as u32,
             parent,
             commands: request_labels(view, status),
-            certified: copies.iter().any(|(_, block)| block.certified),
+            holders: copies.iter().map(|(id, _)| *id).collect(),
+            certified: copies.iter().filter(|(_, block)| block.certified).map(|(id, _)| *id).collect(),
             committed: copies.iter().filter(|(_, block)| block.committed).map(|(id, _)| *id).collect(),
             locked: matching_replicas(&replicas, &|replica| replica.lock.block == *hash),
             high: matching_replicas(&replicas, &|replica| replica.high.block == *hash),
@@ -93,7 +94,7 @@ pub(super) fn request_labels(view: &View, block: &BlockStatus) -> Vec<String> {
 fn commit_chain(blocks: &[Block]) -> Option<CommitChain> {
     let certified_child = |parent: usize| {
         let is_direct_child = |block: &Block| block.parent == Some(parent) && block.term.0 == blocks[parent].term.0 + 1;
-        blocks.iter().position(|block| block.certified && is_direct_child(block))
+        blocks.iter().position(|block| !block.certified.is_empty() && is_direct_child(block))
     };
     let first = blocks.iter().rposition(|block| !block.committed.is_empty())?;
     let sentence =
@@ -130,7 +131,7 @@ fn describe_block(
         None => text!("block of view {view}: {requests}", view = block.term.0, requests = contents),
     };
 
-    if block.certified {
+    if !block.certified.is_empty() {
         text.push_str("; certified");
     }
     for (template, nodes) in [

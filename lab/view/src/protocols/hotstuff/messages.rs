@@ -59,10 +59,8 @@ pub(crate) fn display(message: &Message, names: &Names) -> MessageDisplay {
             "Checkpoint {index}",
             values![index = signed.checkpoint.index, state = signed.checkpoint.snapshot],
         ),
-        Message::Stable(proof) => MessageKind::Proof.display(
-            "Proof of checkpoint {index}",
-            values![index = proof.checkpoint.index, state = proof.checkpoint.snapshot],
-        ),
+        Message::Stable(proof) => MessageKind::Proof
+            .display("Checkpoint proof", values![index = proof.checkpoint.index, state = proof.checkpoint.snapshot]),
         Message::FetchChunk(request) => shared::display_chunk_request(request),
         Message::Chunk(chunk) => shared::display_chunk(chunk),
         Message::Probe(probe) => shared::display_probe(probe),

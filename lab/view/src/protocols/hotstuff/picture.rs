@@ -1,16 +1,15 @@
 //! HotStuff's data in the cluster picture.
 
 use quorumscope_core::crypto::Hash256;
-use quorumscope_core::entry::Entry;
 use quorumscope_core::protocols::hotstuff::Message;
 use quorumscope_core::record::{AnyHard, AnyMessage, Detail};
 use quorumscope_core::replica::Batch;
 use quorumscope_lab::state::NodeView;
 
 use crate::View;
-use crate::protocols::pbft::picture::{batch_message_label, entries_appended_by};
+use crate::protocols::pbft::picture::{accept_batch, batch_message_label};
 use crate::text::text;
-use crate::view_model::{MessageContext, MessageLabel};
+use crate::view_model::{AcceptedEntry, MessageContext, MessageLabel};
 
 pub(super) fn message_label(message: &AnyMessage, context: MessageContext<'_>) -> Option<MessageLabel> {
     let AnyMessage::HotStuff(message) = message else { return None };
@@ -40,13 +39,15 @@ pub(super) fn stored_batch(view: &View, hash: Hash256) -> Option<&Batch> {
 }
 
 /// The requests in the blocks that a replica holds above its newest committed block.
-pub(super) fn accepted_entries(node: &NodeView) -> Vec<Entry> {
+pub(super) fn accepted_entries(node: &NodeView) -> Vec<AcceptedEntry> {
     let Some(Detail::HotStuff(replica)) = node.status.detail.as_deref() else { return Vec::new() };
     let Some(AnyHard::HotStuff(hard)) = &node.hard else { return Vec::new() };
     let committed_view = replica.blocks.iter().filter(|block| block.committed).map(|block| block.view).max();
-    let uncommitted_blocks =
-        replica.blocks.iter().filter(|block| block.requests > 0 && Some(block.view) > committed_view);
-    let stored_blocks =
-        uncommitted_blocks.filter_map(|block| hard.blocks.iter().rfind(|stored| stored.hash() == block.hash));
-    entries_appended_by(node, stored_blocks.map(|block| (block.batch(), block.view())))
+    let mut accepted = Vec::new();
+    for block in replica.blocks.iter().filter(|block| block.requests > 0 && Some(block.view) > committed_view) {
+        if let Some(stored) = hard.blocks.iter().rfind(|stored| stored.hash() == block.hash) {
+            accept_batch(&mut accepted, node, (stored.batch(), stored.view()), block.certified);
+        }
+    }
+    accepted
 }

@@ -2,10 +2,12 @@
 
 use quorumscope_core::protocols::hybrid::Message;
 use quorumscope_core::protocols::hybrid::rounds::Message as TwoRoundMessage;
-use quorumscope_core::record::AnyMessage;
+use quorumscope_core::record::{AnyHard, AnyMessage};
+use quorumscope_lab::state::NodeView;
 
+use super::presentation::hybrid_status;
 use crate::protocols::pbft::picture as pbft;
-use crate::view_model::{MessageContext, MessageLabel, VoteTag};
+use crate::view_model::{AcceptedEntry, MessageContext, MessageLabel, VoteTag};
 
 pub(super) fn message_label(message: &AnyMessage, context: MessageContext<'_>) -> Option<MessageLabel> {
     let AnyMessage::Hybrid(message) = message else { return None };
@@ -22,4 +24,19 @@ pub(super) fn message_label(message: &AnyMessage, context: MessageContext<'_>) -
     label.batch_tag = Some(VoteTag { prefix: "s", number: first_link.sequence().0, hash: first_link.hash() });
     label.more += later_links.iter().map(|link| link.batch().len()).sum::<usize>();
     Some(label)
+}
+
+/// The requests that a replica has accepted in its current mode, and not yet committed.
+pub(super) fn accepted_entries(node: &NodeView) -> Vec<AcceptedEntry> {
+    let mut accepted = Vec::new();
+    let (Some(status), Some(AnyHard::Hybrid(hard))) = (hybrid_status(node), &node.hard) else { return accepted };
+    if status.bft.is_some() {
+        return pbft::accepted_entries(node);
+    }
+    let (Some(status), Some(hard)) = (&status.rounds, &hard.rounds) else { return accepted };
+    for link in hard.links.iter().filter(|link| link.sequence() > hard.committed) {
+        let is_prepared = status.links.iter().any(|own| own.sequence == link.sequence() && own.prepared);
+        pbft::accept_batch(&mut accepted, node, (link.batch(), link.origin()), is_prepared);
+    }
+    accepted
 }

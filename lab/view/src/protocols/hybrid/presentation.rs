@@ -40,6 +40,7 @@ pub(crate) static PRESENTATION: Presentation = Presentation {
     threat: threat_display,
     role_cause: find_role_cause,
     message_label: picture::message_label,
+    accepted_entries: picture::accepted_entries,
     ..shared::BASE
 };
 

@@ -1,6 +1,6 @@
 //! Multi-Paxos's data in the cluster picture.
 
-use quorumscope_core::entry::{Entry, EntryRef};
+use quorumscope_core::entry::EntryRef;
 use quorumscope_core::protocols::paxos::{Body, HardState, Message, Vote};
 use quorumscope_core::record::{AnyHard, AnyMessage};
 use quorumscope_core::types::NodeId;
@@ -8,7 +8,7 @@ use quorumscope_lab::state::NodeView;
 
 use crate::View;
 use crate::text::named_text;
-use crate::view_model::{MessageContext, MessageLabel, NodeSet, newest_command_holders};
+use crate::view_model::{AcceptedEntry, MessageContext, MessageLabel, NodeSet, newest_command_holders};
 
 pub(super) fn message_label(message: &AnyMessage, context: MessageContext<'_>) -> Option<MessageLabel> {
     let AnyMessage::Paxos(Message { ballot, body, .. }) = message else { return None };
@@ -38,9 +38,12 @@ pub(super) fn message_label(message: &AnyMessage, context: MessageContext<'_>) -
 }
 
 /// An acceptor's votes.
-pub(super) fn accepted_entries(node: &NodeView) -> Vec<Entry> {
+pub(super) fn accepted_entries(node: &NodeView) -> Vec<AcceptedEntry> {
     let Some(hard) = paxos_hard_state(node) else { return Vec::new() };
-    hard.accepted.iter().map(|vote| value_with_vote_round(vote).into()).collect()
+    hard.accepted
+        .iter()
+        .map(|vote| AcceptedEntry { entry: value_with_vote_round(vote).into(), is_prepared: false })
+        .collect()
 }
 
 /// A vote's value, with the round in which it was accepted in place of the round of its first proposal.

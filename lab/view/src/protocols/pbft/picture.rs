@@ -1,7 +1,6 @@
 //! PBFT's data in the cluster picture.
 
 use quorumscope_core::crypto::Hash256;
-use quorumscope_core::entry::Entry;
 use quorumscope_core::internal::small_sort;
 use quorumscope_core::protocols::pbft::{HardState, Message, ReplicaStatus, Value, VoteTarget};
 use quorumscope_core::record::{AnyHard, AnyMessage, Detail};
@@ -11,7 +10,7 @@ use quorumscope_lab::state::NodeView;
 
 use crate::View;
 use crate::text::text;
-use crate::view_model::{MessageContext, MessageLabel, NodeSet, ShownValue, is_running};
+use crate::view_model::{AcceptedEntry, MessageContext, MessageLabel, NodeSet, ShownValue, is_running};
 
 pub(super) fn message_label(message: &AnyMessage, context: MessageContext<'_>) -> Option<MessageLabel> {
     if let AnyMessage::Pbft(message) = message { pbft_message_label(message, context.view) } else { None }
@@ -68,25 +67,36 @@ pub(crate) fn batch_message_label(name: &str, batch: &Batch, origin: Term) -> Me
     label.with_entries(batch.entries(LogIndex::ZERO, origin).iter(), None)
 }
 
-/// The entries that `batches` would append to a node's log. Each batch comes with the view of its first proposal.
-pub(crate) fn entries_appended_by<'a>(node: &NodeView, batches: impl Iterator<Item = (&'a Batch, Term)>) -> Vec<Entry> {
-    let mut entries: Vec<Entry> = Vec::new();
-    for (batch, origin) in batches {
-        let last_index = entries.last().map_or(node.last_index(), |entry| entry.index);
-        entries.extend(batch.entries(last_index, origin).iter().map(Entry::from));
+/// Adds the entries that `batch`, which was first proposed in view `origin`, would append to the log of `node` after
+/// those in `accepted`.
+pub(crate) fn accept_batch(
+    accepted: &mut Vec<AcceptedEntry>,
+    node: &NodeView,
+    (batch, origin): (&Batch, Term),
+    is_prepared: bool,
+) {
+    let last_index = accepted.last().map_or(node.last_index(), |last| last.entry.index);
+    for entry in batch.entries(last_index, origin).iter() {
+        accepted.push(AcceptedEntry { entry: entry.into(), is_prepared });
     }
-    entries
 }
 
-/// The requests of the pre-prepares that a replica has accepted and not yet executed.
-pub(super) fn accepted_entries(node: &NodeView) -> Vec<Entry> {
-    let Some(hard) = pbft_hard_state(node) else { return Vec::new() };
-    let unexecuted = hard.slots.iter().filter(|(sequence, _)| *sequence > hard.executed);
-    let values = unexecuted.filter_map(|(_, slot)| {
-        let (target, _) = slot.accepted?;
-        slot.value(target.hash)
-    });
-    entries_appended_by(node, values.map(|value| (value.batch(), value.origin())))
+/// The requests of the pre-prepares that a replica has accepted and not yet executed. The indexes after a missing batch
+/// are unknown, so the result ends there.
+pub(crate) fn accepted_entries(node: &NodeView) -> Vec<AcceptedEntry> {
+    let mut accepted = Vec::new();
+    let Some(hard) = super::batches::hard_state(node) else { return accepted };
+    let mut next = hard.executed.next();
+    for (sequence, slot) in hard.slots.iter().filter(|(sequence, _)| *sequence > hard.executed) {
+        let Some(value) = slot.accepted.and_then(|(target, _)| slot.value(target.hash)) else { break };
+        if *sequence != next {
+            break;
+        }
+        let is_prepared = slot.prepared.as_ref().is_some_and(|prepared| prepared.subject.hash == value.hash());
+        accept_batch(&mut accepted, node, (value.batch(), value.origin()), is_prepared);
+        next = next.next();
+    }
+    accepted
 }
 
 /// For each batch at the newest sequence number, the replicas whose prepares honest replicas have received. A Byzantine

@@ -241,8 +241,9 @@ impl Replica<'_> {
             }
             Some(_) | None => "signed by".into(),
         };
+        let outcome = if lacks_state { "signed" } else { "stable" };
         let row = self.row(&label, VotePhase::Checkpoint, checkpoint_signers, &[]);
-        Some(Tally::with_row(Topic::Checkpoint, format!("checkpoint {}", checkpoint.0), self.term, row, "stable"))
+        Some(Tally::with_row(Topic::Checkpoint, format!("checkpoint {}", checkpoint.0), self.term, row, outcome))
     }
 
     fn has_commit_quorum(&self, slot: &SlotStatus) -> bool {

@@ -2,13 +2,14 @@
 
 use quorumscope_core::record::Role;
 use quorumscope_core::rules::Rule;
+use quorumscope_core::types::{LogIndex, NodeId, Sequence};
 use quorumscope_lab::state::NodeView;
 
 use super::{causes, picture, rationale, rounds};
 use crate::event_text::Rationale;
 use crate::presentation::{Presentation, Sections};
 use crate::text::text;
-use crate::view_model::{Tally, TallyContext};
+use crate::view_model::{Standing, Tally, TallyContext, Topic, entry_display};
 
 pub(crate) static PRESENTATION: Presentation = Presentation {
     title: "Raft",
@@ -29,7 +30,7 @@ pub(crate) static PRESENTATION: Presentation = Presentation {
     indirect_commit_sentence: Some(
         "Entry {entry} is committed together with entry {with}, which a majority has stored during that term.",
     ),
-    tally: candidate_tally,
+    tally,
     rejects_log,
     commit_support: causes::commit_support,
     explain_committed: causes::explain_committed,
@@ -39,6 +40,40 @@ pub(crate) static PRESENTATION: Presentation = Presentation {
     node_sets: picture::node_sets,
     ..Presentation::BASE
 };
+
+fn tally(context: TallyContext<'_>) -> Option<Tally> {
+    match context.focus {
+        Some(Topic::Batch(index)) => replication_tally(context, LogIndex(index.0)),
+        Some(_) | None => candidate_tally(context),
+    }
+}
+
+/// The voters that a leader knows to have stored its entry at `index` (§5.3).
+fn replication_tally(
+    TallyContext { view, id, node, is_weakened, .. }: TallyContext<'_>,
+    index: LogIndex,
+) -> Option<Tally> {
+    let status = &node.status;
+    if status.role != Role::Leader {
+        return None;
+    }
+    let entry = node.entry(index)?;
+    let holders = status.progress.iter().filter(|progress| progress.node != id && progress.matched >= index);
+    let mut copies: Vec<(NodeId, bool)> = holders.map(|progress| (progress.node, true)).collect();
+    if status.durable >= index {
+        copies.push((id, true));
+    }
+
+    let subject = entry_display(entry.borrowed(), &view.names).label;
+    let tally = Tally::of_candidate(subject, "acks", status.term, &view.members_at(node), &copies, is_weakened);
+    let standing = match tally.standing {
+        _ if index <= status.commit => Standing::Reached("committed"),
+        // A leader does not count the copies of an earlier term's entry (§5.4.2).
+        Standing::Reached(_) if entry.term < status.term => Standing::Waiting("earlier term"),
+        standing => standing,
+    };
+    Some(Tally { topic: Topic::Batch(Sequence(index.0)), standing, ..tally })
+}
 
 /// A pre-candidate asks about the next term without entering it (thesis, §9.6).
 fn candidate_tally(context: TallyContext<'_>) -> Option<Tally> {

@@ -57,7 +57,7 @@ pub(crate) fn display_checkpoint(checkpoint: &Checkpoint) -> MessageDisplay {
 }
 
 pub(crate) fn display_stable_checkpoint(checkpoint: &Checkpoint) -> MessageDisplay {
-    MessageKind::Proof.display("Proof of checkpoint s{n}", values![n = checkpoint.sequence, d = checkpoint.snapshot])
+    MessageKind::Proof.display("Checkpoint proof", values![n = checkpoint.sequence, d = checkpoint.snapshot])
 }
 
 pub(crate) fn display_chunk_request(fetch: &FetchChunk) -> MessageDisplay {

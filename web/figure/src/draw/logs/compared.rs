@@ -1,24 +1,29 @@
-//! Frames the log entries that a rule reads.
+//! Frames the log entries and the votes that a rule reads.
 
 use quorumscope_core::types::LogIndex;
 use quorumscope_view::View;
 use quorumscope_view::step::Compared;
 
-use super::sheet::Sheet;
+use super::sheet::{Sheet, TableOptions};
+use super::votes;
 use crate::draw::cell::cell_box;
 use crate::draw::compared::mark_colour;
 use crate::scene::columns::Column;
-use crate::scene::layout::Size;
 use crate::shape::{Shape, stroke};
 
 /// The distance between a cell and its frame.
 const FRAME_MARGIN: f64 = 2.5;
 
-/// Draws a frame around each compared range, for the table that [`draw`](super::draw) makes from the same arguments.
+/// Draws a frame around each compared range and seat, for the table that [`draw`](super::draw) makes from the same arguments.
 #[must_use]
-pub fn compared_frames(view: &View, size: Size, scroll: Option<LogIndex>, compared: &Compared) -> Vec<Shape> {
-    let sheet = Sheet::new(view, size, scroll);
-    let mut frames = Vec::new();
+pub fn compared_frames(
+    view: &View,
+    options: &TableOptions,
+    scroll: Option<LogIndex>,
+    compared: &Compared,
+) -> Vec<Shape> {
+    let sheet = Sheet::new(view, options, scroll);
+    let mut frames = votes::compared_seats(&sheet, compared).unwrap_or_default();
     for entries in &compared.entries {
         let overlaps = |column: &Column| column.first() <= entries.last && entries.first <= column.last();
         if let Some(row) = sheet.table.rows.iter().position(|row| row.node == entries.node)

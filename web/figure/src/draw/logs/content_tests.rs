@@ -1,18 +1,16 @@
-//! Checks the contents of snapshots and log tails against runs of every protocol.
+//! Checks the contents of snapshots and logs against runs of every protocol.
 
 use quorumscope_core::record::{Body, Names};
 use quorumscope_core::types::{NodeId, Time};
 use quorumscope_view::View;
 use quorumscope_view::timeline::Timeline;
-use quorumscope_view::view_model::{self, LogSlot};
+use quorumscope_view::view_model::{self};
 
 use super::draw;
 use super::tests::PANEL_SIZE;
+use crate::draw::TableOptions;
 use crate::draw::cell::carried_snapshot;
-use crate::draw::cluster::Details;
-use crate::draw::log_tail::LogTailRows;
 use crate::draw::round_tests::{find_by_test_id, run_timeline, texts};
-use crate::scene::geometry::Point;
 
 const SNAPSHOTS: &str = "protocol-config = { snapshot_threshold = 4, retained_entries = 0 }";
 const CHECKPOINTS: &str = "signer = 'cheap'\nprotocol-config.checkpoint_interval = 4";
@@ -36,7 +34,7 @@ fn catch_up_run((protocol, settings): (&str, &str)) -> Timeline {
 }
 
 #[test]
-fn snapshots_and_tails_match_run() {
+fn snapshots_match_run() {
     for protocol in PROTOCOLS {
         let timeline = catch_up_run(protocol);
         let mut view = View::default();
@@ -49,7 +47,7 @@ fn snapshots_and_tails_match_run() {
                 && let Some(message) = view.messages.get(&(message, 0))
             {
                 let display = view_model::message_display(&message.content, Names::NONE);
-                assert_eq!(carried_snapshot(&view, message, &display).1.is_some(), display.snapshot.is_some());
+                assert_eq!(carried_snapshot(&view, message.from, &display).1.is_some(), display.snapshot.is_some());
                 chunk_count += usize::from(display.snapshot.is_some());
             }
 
@@ -59,9 +57,7 @@ fn snapshots_and_tails_match_run() {
             );
             let Some(snapshot) = &write.snapshot else { continue };
             digests.push(snapshot.meta.digest);
-            for (id, slots) in view_model::log_tails(&view, 3) {
-                let node = &view.nodes[&id];
-                assert!(node.last_index().0 == 0 || slots.iter().any(|slot| *slot != LogSlot::Empty), "{protocol:?}");
+            for (id, node) in &view.nodes {
                 let Some(meta) = &node.snapshot else { continue };
                 let covered_writes =
                     writes.iter().filter(|(index, label)| *index <= meta.index && label.starts_with("x="));
@@ -73,7 +69,7 @@ fn snapshots_and_tails_match_run() {
 
         assert!(chunk_count > 0, "{protocol:?}");
         assert_eq!(view.snapshots.contents(digests[0]), None, "{protocol:?}: old snapshots are evicted");
-        let shapes = draw(&view, PANEL_SIZE, None, None);
+        let shapes = draw(&view, &TableOptions::logs(PANEL_SIZE), None, None);
         let states = find_by_test_id(&shapes, "snapshot-block").into_iter().flat_map(|block| texts(block.children()));
         assert_eq!(states.filter(|text| text.starts_with("x=")).count(), 4, "{protocol:?}");
     }
@@ -95,7 +91,7 @@ fn unverified_snapshot_shows_no_state() {
             }
             view.fold(&record);
         }
-        let shapes = draw(&view, PANEL_SIZE, None, None);
+        let shapes = draw(&view, &TableOptions::logs(PANEL_SIZE), None, None);
         assert_eq!(texts(find_by_test_id(&shapes, "snapshot-block")[0].children()), ["snapshot 1–6"]);
     }
 }
@@ -110,7 +106,7 @@ fn edge_snapshot_shows_only_subscribed_keys() {
 }
 
 #[test]
-fn tails_keep_committed_entries_during_retries() {
+fn retries_are_told_from_their_write() {
     let setup = "nodes = 3\nopen_sessions = true\nprotocol-config.check_quorum = false\n\
         [[client]]\nid = 'c1'\ntimeout = '50ms'\n[[step]]\nat = '1ms'\ntimeout = 'n1'\n";
     let crashes = "[[step]]\nat = '500ms'\ncrash = 'n2'\n[[step]]\nat = '500ms'\ncrash = 'n3'\n";
@@ -118,10 +114,7 @@ fn tails_keep_committed_entries_during_retries() {
         run_timeline(&[setup, &write_step(200, "y", "2"), crashes, &write_step(600, "x", "3")].concat(), 3_000);
     let view = timeline.view_at(u64::MAX);
 
-    let rows = LogTailRows::new(view, Details::default());
-    let tail = |node| texts(&[rows.draw(NodeId(node), Point::default(), 12.0)]).join(" ");
-    assert_eq!([1, 2].map(tail), ["t1 y=2 t1 x=3 t1 retries", "t1 y=2 lags 16"]);
-    let table = texts(&draw(view, PANEL_SIZE, None, None));
+    let table = texts(&draw(view, &TableOptions::logs(PANEL_SIZE), None, None));
     assert_eq!(table.iter().filter(|text| *text == "x=3").count(), 1, "{table:?}");
     assert!(table.contains(&"retry".into()));
 }

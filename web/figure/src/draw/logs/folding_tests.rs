@@ -13,6 +13,7 @@ use quorumscope_view::View;
 use super::sheet::Sheet;
 use super::tests::{PANEL_SIZE, find_by_class};
 use super::{draw, height, scroll_range, scrolled};
+use crate::draw::TableOptions;
 use crate::draw::round_tests::{find_by_test_id, run_timeline, texts};
 use crate::scene::columns::Column;
 use crate::scene::layout::Size;
@@ -68,7 +69,7 @@ proptest! {
     ) {
         let view = cluster_with_logs(&logs);
         let size = Size { width, height: height(&view, width) + extra_height };
-        let table = Sheet::new(&view, size, scroll).table;
+        let table = Sheet::new(&view, &TableOptions::logs(size), scroll).table;
 
         let log_lengths = logs.iter().map(|(discarded, shared_count, own_count)| discarded + shared_count + own_count);
         let last_index = log_lengths.max().unwrap_or(0);
@@ -87,8 +88,8 @@ proptest! {
         }
 
         let has_fold = table.columns.iter().any(|column| matches!(column, Column::Fold(..)));
-        prop_assert_eq!(scroll_range(&view, size).is_some(), has_fold);
-        prop_assert_eq!(legibility_faults(&draw(&view, size, scroll, None), size, &[]), Vec::<String>::new());
+        prop_assert_eq!(scroll_range(&view, &TableOptions::logs(size)).is_some(), has_fold);
+        prop_assert_eq!(legibility_faults(&draw(&view, &TableOptions::logs(size), scroll, None), size, &[]), Vec::<String>::new());
     }
 
     #[test]
@@ -99,9 +100,9 @@ proptest! {
         for step in [-1, 1] {
             let mut unseen = held_indexes(&view);
             loop {
-                let columns = Sheet::new(&view, size, scroll).table.columns;
+                let columns = Sheet::new(&view, &TableOptions::logs(size), scroll).table.columns;
                 unseen.retain(|index| !columns.contains(&Column::Index(*index)));
-                let next = scrolled(&view, size, scroll, step);
+                let next = scrolled(&view, &TableOptions::logs(size), scroll, step);
                 if next == scroll {
                     break;
                 }
@@ -115,15 +116,21 @@ proptest! {
 
 #[test]
 fn only_agreed_ranges_are_called_equal() {
-    let shapes =
-        draw(&cluster_with_logs(&[(0, 5_000, 0), (0, 1_001, 20)]), Size { height: 100.0, ..PANEL_SIZE }, None, None);
+    let shapes = draw(
+        &cluster_with_logs(&[(0, 5_000, 0), (0, 1_001, 20)]),
+        &TableOptions::logs(Size { height: 100.0, ..PANEL_SIZE }),
+        None,
+        None,
+    );
     let folds: Vec<_> = find_by_test_id(&shapes, "fold").iter().flat_map(|fold| texts(fold.children())).collect();
     assert_eq!(folds, ["1000 equal", "3993 more", "1000 equal", "19 more"]);
 
-    let behind_snapshot = draw(&cluster_with_logs(&[(100, 5, 0), (0, 0, 50)]), PANEL_SIZE, None, None);
+    let behind_snapshot =
+        draw(&cluster_with_logs(&[(100, 5, 0), (0, 0, 50)]), &TableOptions::logs(PANEL_SIZE), None, None);
     assert!(texts(&behind_snapshot).contains(&"49 more".into()), "{:?}", texts(&behind_snapshot));
 
-    let partly_compacted = texts(&draw(&cluster_with_logs(&[(30, 70, 0), (0, 100, 0)]), PANEL_SIZE, None, None));
+    let partly_compacted =
+        texts(&draw(&cluster_with_logs(&[(30, 70, 0), (0, 100, 0)]), &TableOptions::logs(PANEL_SIZE), None, None));
     let equal_counts = partly_compacted.iter().filter_map(|text| text.strip_suffix(" equal")?.parse::<u64>().ok());
     assert!(equal_counts.max() <= Some(70), "{partly_compacted:?}");
 }
@@ -143,7 +150,7 @@ fn figure_7_shows_every_term() {
     let mut timeline = run_timeline(&format!("nodes = 7\n[logs]\n{}", lines.join("\n")), 1);
     for (width, height) in [(360.0, 233.0), (360.0, 420.0), (487.0, 420.0), (706.0, 218.0), (1800.0, 1100.0)] {
         let size = Size { width, height };
-        let shapes = draw(timeline.view_at(u64::MAX), size, None, None);
+        let shapes = draw(timeline.view_at(u64::MAX), &TableOptions::logs(size), None, None);
         let terms: Vec<_> = find_by_class(&shapes, "entry-term").into_iter().cloned().collect();
         assert_eq!(texts(&terms).join(" ").replace("term ", "").replace('t', ""), logs.join(" "), "{size:?}");
         assert_eq!(legibility_faults(&shapes, size, &[]), Vec::<String>::new());

@@ -7,12 +7,11 @@ use quorumscope_lab::state::{MessageView, NodeView};
 use quorumscope_view::View;
 use quorumscope_view::view_model::{self, NodeLog, ShownValue};
 
-use super::sheet::{self, Sheet};
+use super::sheet::{self, Sheet, TableOptions};
 use super::snapshot;
 use crate::draw::cell::{CellRect, EntryStage, carried_snapshot};
 use crate::scene::columns::Column;
 use crate::scene::geometry::Point;
-use crate::scene::layout::Size;
 use crate::scene::motion::{Micros, Pace};
 use crate::scene::table::Row;
 use crate::shape::{Layer, Motion, Shape};
@@ -24,19 +23,20 @@ const CARRIED_SCALE: f64 = 0.62;
 /// The maximum number of entries that are drawn for one message.
 const MAX_CARRIED_ENTRIES: usize = 8;
 
-/// Draws the moving parts at `time`, to be painted over [`draw`](super::draw) of the same view, size and scroll.
+/// Draws the moving parts at `time`, to be painted over [`draw`](super::draw) of the same view, options and scroll.
 #[must_use]
-pub fn moving(view: &View, size: Size, scroll: Option<LogIndex>, time: Micros, pace: Pace) -> Vec<Shape> {
-    let has_snapshot =
-        view.nodes.values().any(is_folding) || view.messages.values().any(|message| is_chunk(view, message));
+pub fn moving(view: &View, options: &TableOptions, scroll: Option<LogIndex>, time: Micros, pace: Pace) -> Vec<Shape> {
+    // A table beside the ring leaves the messages to that.
+    let has_chunk = options.may_grow && view.messages.values().any(|message| is_chunk(view, message));
+    let has_snapshot = has_chunk || view.nodes.values().any(is_folding);
     // Small cells are below the cluster, which shows the entries in flight.
-    let has_entries = sheet::is_large(view, size)
+    let has_entries = sheet::is_large(view, options)
         && view.messages.values().any(|message| view_model::carried_entries(&message.content).next().is_some());
     if !has_snapshot && !has_entries {
         return Vec::new();
     }
 
-    let sheet = Sheet::new(view, size, scroll);
+    let sheet = Sheet::new(view, options, scroll);
     let mut shapes = Vec::new();
     if pace == Pace::Smooth {
         for (row_index, row) in sheet.table.rows.iter().enumerate() {
@@ -54,11 +54,12 @@ pub fn moving(view: &View, size: Size, scroll: Option<LogIndex>, time: Micros, p
         let Some(sender) = row_of(message.from) else { continue };
         let Some(receiver) = row_of(message.to) else { continue };
         let share = flight_progress(message, time, pace);
-        if is_chunk(view, message)
+        if has_chunk
+            && is_chunk(view, message)
             && let Some((position, size)) = chunk_block(&sheet, [sender, receiver], share)
         {
             let (title, contents) =
-                carried_snapshot(view, message, &view_model::message_display(&message.content, &view.names));
+                carried_snapshot(view, message.from, &view_model::message_display(&message.content, &view.names));
             let block = sheet.style().draw_snapshot(&[title.into()], contents, (Point::default(), size));
             shapes.push(sprite(vec![block], position, "chunk").key(format!("{id}/{copy}")));
         }

@@ -6,7 +6,7 @@ use quorumscope_view::view_model::{self, LogNote};
 
 use super::sheet::{MIN_STRIP, Sheet};
 use crate::draw::board::described;
-use crate::draw::tally::{Form, PITCH, TallyStyle};
+use crate::draw::tally::{PITCH, SeatStyle};
 use crate::draw::text_fit::{MARGIN, SMALL, label, small};
 use crate::draw::wording;
 use crate::scene::columns::Column;
@@ -25,8 +25,9 @@ const TEXT_GAP: f64 = 4.0;
 
 /// Draws the annotation of a row, if it has one and there is space.
 pub(super) fn draw(view: &View, sheet: &Sheet, row: &Row, row_index: usize) -> Option<Shape> {
-    if sheet.tally_legend.is_none() {
-        return draw_probe(view, sheet, row, row_index);
+    if sheet.note_legend.is_none() {
+        let has_probe = sheet.options.parts.progress && row.missing.is_none();
+        return if has_probe { draw_probe(view, sheet, row, row_index) } else { None };
     }
     let mut shapes = Vec::new();
     let mut width = 0.0;
@@ -44,7 +45,7 @@ pub(super) fn draw(view: &View, sheet: &Sheet, row: &Row, row_index: usize) -> O
 
 /// Shades every other row together with its tallies, to show which log they belong to.
 pub(super) fn draw_band(sheet: &Sheet, row_index: usize) -> Option<Shape> {
-    if sheet.tally_legend.is_none() || row_index % 2 == 1 {
+    if sheet.note_legend.is_none() || row_index % 2 == 1 {
         return None;
     }
     let corner = Point::new(TEXT_GAP, sheet.corner(row_index, 0).y - sheet.row_pitch * 0.05);
@@ -61,9 +62,9 @@ fn draw_note(view: &View, note: &LogNote, left: f64) -> (Shape, f64) {
     };
     let mut shapes = vec![label(Point::new(left, 0.0), &note.title, small(FOREGROUND))];
     let mut x = left + small(FOREGROUND).width(&note.title) + TEXT_GAP;
-    let seat_style = TallyStyle { form: Form::Seats, font_size: SMALL, colour: FOREGROUND };
+    let seat_style = SeatStyle { font_size: SMALL, colour: FOREGROUND };
     let first_seat = Point::new(x + PITCH * SMALL / 2.0, 0.0);
-    shapes.extend(seat_style.draw_seats(&note.seats, &Abbreviations::new(view), first_seat));
+    shapes.extend(seat_style.draw(&note.seats, &Abbreviations::new(view), first_seat));
     x += note.seats.len() as f64 * PITCH * SMALL;
     for (name, is_counted) in &note.slots {
         let font = font(if *is_counted { BACKGROUND } else { SOFT }, SMALL);
@@ -95,7 +96,8 @@ fn draw_probe(view: &View, sheet: &Sheet, row: &Row, row_index: usize) -> Option
     };
 
     let text = wording::next_index(next_index);
-    let bold_font = font(FOREGROUND, SMALL * (sheet.strip_height / MIN_STRIP).max(1.0)).bold().anchor(Anchor::Start);
+    let bold_font =
+        font(FOREGROUND, sheet.em() * (sheet.strip_height / MIN_STRIP).max(1.0)).bold().anchor(Anchor::Start);
     let max_left = sheet.right() - bold_font.width(&text);
     let (_, cell_height) = sheet.cell_size(1);
     let space_below = sheet.row_pitch + sheet.strip_height - cell_height;
@@ -127,6 +129,7 @@ fn draw_probe(view: &View, sheet: &Sheet, row: &Row, row_index: usize) -> Option
 
 #[cfg(test)]
 mod tests {
+    use crate::draw::TableOptions;
     use quorumscope_core::types::{NodeId, Time};
 
     use super::*;
@@ -147,7 +150,7 @@ mod tests {
             (85, &["nextIndex 2", "t1 = t1"]),
             (110, &[]),
         ] {
-            let shapes = logs::draw(&view_at("log-repair/4", ms), PANEL_SIZE, None, None);
+            let shapes = logs::draw(&view_at("log-repair/4", ms), &TableOptions::logs(PANEL_SIZE), None, None);
             let drawn: Vec<String> =
                 find_by_test_id(&shapes, "probe").iter().flat_map(|probe| texts(probe.children())).collect();
             assert_eq!(drawn, expected, "at {ms} ms");
@@ -158,7 +161,7 @@ mod tests {
     fn small_table_labels_next_index_after_log() {
         let view = view_at("log-repair/4", 65);
         let size = Size { height: logs::height(&view, PANEL_SIZE.width), ..PANEL_SIZE };
-        assert!(texts(&logs::draw(&view, size, None, None)).contains(&"nextIndex 4".into()));
+        assert!(texts(&logs::draw(&view, &TableOptions::logs(size), None, None)).contains(&"nextIndex 4".into()));
     }
 
     #[test]
@@ -179,7 +182,10 @@ mod tests {
                 .collect();
             assert_eq!(tallies.join("; "), expected, "{page}");
             let size = Size { height: logs::height(&view, PANEL_SIZE.width), ..PANEL_SIZE };
-            assert!(!find_by_test_id(&logs::draw(&view, size, None, None), "log-tally").is_empty(), "{page}");
+            assert!(
+                !find_by_test_id(&logs::draw(&view, &TableOptions::logs(size), None, None), "log-tally").is_empty(),
+                "{page}"
+            );
         }
     }
 

@@ -36,7 +36,7 @@ fn block_at_end(sheet: &Sheet, row_index: usize, columns: Range<usize>) -> CellR
 pub(super) fn stored_block(sheet: &Sheet, row: &Row, row_index: usize) -> Option<CellRect> {
     let Row { compacted_columns, base_index, .. } = *row;
     let has_block = row.snapshot.max(base_index) > LogIndex::ZERO;
-    if !has_block || compacted_columns == 0 {
+    if !has_block || compacted_columns == 0 || is_incoming(row, 0) {
         return None;
     }
     Some(block_at_end(sheet, row_index, 0..compacted_columns as usize))
@@ -45,8 +45,14 @@ pub(super) fn stored_block(sheet: &Sheet, row: &Row, row_index: usize) -> Option
 /// The block that a snapshot in transit will fill.
 pub(super) fn incoming_block(sheet: &Sheet, row: &Row, row_index: usize) -> Option<CellRect> {
     let incoming = row.incoming_snapshot?;
-    let first = row.compacted_columns as usize + incoming.cells_before;
-    Some(block_at_end(sheet, row_index, first..first + incoming.cell_count))
+    Some(block_at_end(sheet, row_index, incoming.first_column..incoming.first_column + incoming.column_count))
+}
+
+/// Whether a snapshot in transit covers `column`.
+pub(super) fn is_incoming(row: &Row, column: usize) -> bool {
+    row.incoming_snapshot.is_some_and(|incoming| {
+        (incoming.first_column..incoming.first_column + incoming.column_count).contains(&column)
+    })
 }
 
 /// Draws the node's snapshot, if it covers a visible column.
@@ -90,7 +96,7 @@ fn draw_discarded_range(
     if right.x - left.x < 12.0 {
         return Vec::new();
     }
-    let font = font(MUTED, sheet.font_size().min(14.0));
+    let font = font(MUTED, sheet.font_size().min(sheet.em().max(14.0)));
     let text = first_fit([wording::discarded(base_index)], font, right.x - left.x - 24.0);
     let middle = left.towards(right, 0.5);
     let gap = if text.is_empty() { 0.0 } else { font.width(&text) / 2.0 + 4.0 };
@@ -108,7 +114,7 @@ pub(super) fn draw_incoming(sheet: &Sheet, row: &Row, row_index: usize) -> Optio
     let transfer = row.incoming_snapshot?.transfer;
     let progress = (transfer.offset as f64 / transfer.total.max(1) as f64).min(1.0);
     let corner_radius = 4.0 * sheet.outline_scale();
-    let font = font(FOREGROUND, sheet.font_size().min(14.0));
+    let font = font(FOREGROUND, sheet.font_size().min(sheet.em().max(14.0)));
     let text = first_fit(wording::transfer_progress(transfer.offset, transfer.total), font, width - 6.0);
     let shapes = vec![
         Shape::rect(corner, (width * progress, height), corner_radius, tint(SOFT, 0.35)),

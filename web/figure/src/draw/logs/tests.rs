@@ -4,6 +4,7 @@ use quorumscope_core::types::Time;
 use quorumscope_view::timeline::{MarkKind, Timeline};
 
 use super::{draw, moving};
+use crate::draw::TableOptions;
 use crate::draw::round_tests::{find_by_test_id, run_timeline, texts};
 use crate::scene::geometry::Point;
 use crate::scene::layout::Size;
@@ -28,12 +29,12 @@ pub(super) fn find_by_class<'a>(shapes: &'a [Shape], class: &str) -> Vec<&'a Sha
 }
 
 fn static_shapes(timeline: &mut Timeline, ms: u64) -> Vec<Shape> {
-    draw(timeline.view_at(timeline.position_at(Time(ms * 1_000))), PANEL_SIZE, None, None)
+    draw(timeline.view_at(timeline.position_at(Time(ms * 1_000))), &TableOptions::logs(PANEL_SIZE), None, None)
 }
 
 fn moving_shapes(timeline: &mut Timeline, ms: u64, pace: Pace) -> Vec<Shape> {
     let at = Time(ms * 1_000);
-    moving(timeline.view_at(timeline.position_at(at)), PANEL_SIZE, None, Micros::from(at), pace)
+    moving(timeline.view_at(timeline.position_at(at)), &TableOptions::logs(PANEL_SIZE), None, Micros::from(at), pace)
 }
 
 fn positions(shapes: &[Shape], test_id: &str) -> Vec<Point> {

@@ -1,4 +1,4 @@
-//! Paces the outage of *Leave a server behind* on the first screen.
+//! Paces the outage of *Leave a server behind* in a simulated run.
 //!
 //! The visitor sees the crash, the missed writes at high speed, and the compacted logs at rest. Each is one step. Then
 //! the server restarts, and ordinary playback shows how it catches up.
@@ -19,6 +19,9 @@ const CHECK_INTERVAL: Micros = Micros(8_000.0);
 const OUTAGE_SPEED: f64 = 0.5;
 const LONG_OUTAGE_SPEED: f64 = 3.0;
 
+/// The speed of an outage whose animation the user skips.
+const HURRIED_SPEED: f64 = 30.0;
+
 /// The longest outage, in the time of the run. It ends the action if the cluster is stuck.
 const MAX_OUTAGE: Micros = Micros(15_000_000.0);
 
@@ -30,6 +33,8 @@ pub(super) struct LeaveBehind {
     time: Micros,
     /// The time of the run at which the outage ends at the latest.
     deadline: Micros,
+    /// Whether the user has asked to skip the missed writes.
+    pub(super) is_hurried: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -47,7 +52,7 @@ enum Stage {
 impl LeaveBehind {
     /// Starts at the time `now` of the run, at which the server crashes.
     pub(super) fn new(outage: Outage, now: Micros) -> Self {
-        Self { outage, stage: Stage::Crashed, time: now, deadline: now + MAX_OUTAGE }
+        Self { outage, stage: Stage::Crashed, time: now, deadline: now + MAX_OUTAGE, is_hurried: false }
     }
 
     /// Whether the visitor has moved the cursor away.
@@ -84,7 +89,8 @@ impl LeaveBehind {
     }
 
     fn skip_writes(&mut self, player: &mut Player, frame_ms: f64) {
-        let factor = if self.outage.is_long { LONG_OUTAGE_SPEED } else { OUTAGE_SPEED };
+        let usual_factor = if self.outage.is_long { LONG_OUTAGE_SPEED } else { OUTAGE_SPEED };
+        let factor = if self.is_hurried { HURRIED_SPEED } else { usual_factor };
         let frame_end = (self.time + Speed::REAL.span(frame_ms) * factor).min(player.run().cursor.known_until);
         while self.time < frame_end {
             self.time = (self.time + CHECK_INTERVAL).min(frame_end);

@@ -4,26 +4,27 @@
 //! nothing special. The first screen plays it step by step. It replaces the run at [`MAX_AGE`], so that
 //! an unattended page needs bounded memory.
 
-mod leave_behind;
+use core::ops::RangeInclusive;
 
 use quorumscope_core::record::Command;
+use quorumscope_core::types::NodeId;
 use quorumscope_figure::first_screen;
 use quorumscope_lab::protocols::ProtocolName;
-use quorumscope_lab::scenario::{Scenario, Step, StepCommand};
+use quorumscope_lab::scenario::{MessageTarget, Scenario, Step, StepCommand};
 use quorumscope_view::{View, view_model};
 
 use super::text;
 use crate::debugger::model::StepAccess;
 use crate::document::Document;
 use crate::model::cursor::{CursorLocation, Recent};
-use crate::model::faults::{self, Fault, Outage};
+use crate::model::faults::{self, Fault};
 use crate::model::{Action, Effect, Notice, Player, Run};
-use crate::narration::model::HeldSubject;
 use crate::narration::steps::Mode;
+use crate::notice;
 use crate::scene::motion::{Micros, Pace};
+use crate::share::link::LinkContent;
 use crate::shared::Shared;
 use crate::timeline::playback::SeekTarget;
-use leave_behind::LeaveBehind;
 
 /// The protocols on offer, with their scenarios.
 pub const PROTOCOLS: [(ProtocolName, &str); 4] = [
@@ -47,8 +48,13 @@ const TIMELINE_STEP: Micros = Micros(250_000.0);
 pub enum HomeAction {
     /// Start a new run, without faults, of one of [`PROTOCOLS`].
     Start(ProtocolName),
-    /// Inject or repair a fault at the cursor.
-    Inject(Fault),
+    /// Start a new run with this many servers.
+    Resize(usize),
+}
+
+/// The numbers of servers on offer. A Byzantine protocol needs four to tolerate a fault.
+pub fn server_counts(protocol: ProtocolName) -> RangeInclusive<usize> {
+    if protocol.is_bft() { 4..=9 } else { 3..=9 }
 }
 
 /// The state of the first screen.
@@ -57,6 +63,10 @@ pub struct Home {
     pub player: Player,
     /// The protocol of the run, or of the run that is being computed.
     pub protocol: ProtocolName,
+    /// The number of servers, if the visitor has chosen one.
+    pub servers: Option<usize>,
+    /// Whether the visitor has done more than watch. The headline then gives its space to the picture.
+    pub has_acted: bool,
     /// The scenario that replaces those of [`PROTOCOLS`] in an embedded page.
     template: Option<Document>,
     /// The view at the cursor. It has no nodes until the first run has opened.
@@ -69,10 +79,8 @@ pub struct Home {
     furthest_time: Micros,
     /// The faults of the replaced run, until the new one has opened.
     inherited_faults: Vec<Command>,
-    /// The progress of *Leave a server behind*, until the server restarts.
-    leave_behind: Option<LeaveBehind>,
-    /// Whether [`Fault::AddByzantine`] waits for the cluster to recover. A leader that is being replaced cannot lie.
-    is_lie_pending: bool,
+    /// The fault to inject once the run has opened without its later faults.
+    pending_fault: Option<Fault>,
 }
 
 impl Home {
@@ -87,14 +95,15 @@ impl Home {
         Self {
             player,
             protocol: Self::FIRST_PROTOCOL,
+            servers: None,
+            has_acted: false,
             template,
             view: Shared::default(),
             recent: Shared::default(),
             committed: 0,
             furthest_time: Micros::ZERO,
             inherited_faults: Vec::new(),
-            leave_behind: None,
-            is_lie_pending: false,
+            pending_fault: None,
         }
     }
 
@@ -106,13 +115,7 @@ impl Home {
 
     /// Whether the run has more steps than it began with.
     pub fn has_visitor_faults(&self) -> bool {
-        let scenario = self.player.run().scenario.parsed();
-        scenario.is_some_and(|run| run.steps.len() > scenario_of(run.protocol).steps().len())
-    }
-
-    /// The subject on which the caption stays while *Leave a server behind* plays.
-    pub(crate) fn held_subject(&self) -> Option<HeldSubject> {
-        self.leave_behind.as_ref()?.held_subject(self.player.playback.playing)
+        self.player.run().scenario.parsed().is_some_and(has_visitor_faults)
     }
 
     /// Whether the Laboratory continues this screen's run instead of `laboratory_run`. A run that the visitor has only
@@ -130,6 +133,7 @@ impl Home {
     pub(crate) fn open(
         &mut self,
         protocol: Option<ProtocolName>,
+        servers: Option<usize>,
         laboratory: &Player,
         bookmark: Option<(Document, CursorLocation)>,
     ) -> Vec<Effect> {
@@ -138,9 +142,10 @@ impl Home {
             && let Some(scenario) = run.scenario.parsed()
             && laboratory.pair().is_none()
             && protocol.is_none_or(|protocol| protocol == scenario.protocol)
+            && servers.is_none_or(|count| count == scenario.nodes.len())
             && is_home_run(scenario)
         {
-            self.protocol = scenario.protocol;
+            self.adopt_cluster(scenario);
             let location = match bookmark {
                 Some((marked_run, marked_location)) if marked_run == run.scenario => marked_location,
                 Some(_) | None => location,
@@ -152,38 +157,100 @@ impl Home {
             }
             return effects;
         }
+        self.servers = servers;
         self.start(protocol.unwrap_or(Self::FIRST_PROTOCOL), Vec::new())
     }
 
-    /// Starts a run of `protocol`, unless the screen already shows one.
-    pub(crate) fn switch_to(&mut self, protocol: ProtocolName) -> Vec<Effect> {
-        if protocol == self.protocol { Vec::new() } else { self.start(protocol, Vec::new()) }
+    /// Pauses at the moment of a share link, whose run must be one that [`is_home_run`].
+    pub(crate) fn open_link(&mut self, link: LinkContent) -> Vec<Effect> {
+        if let Some(scenario) = link.scenario.parsed() {
+            self.adopt_cluster(scenario);
+        }
+        self.has_acted = true;
+        let effects = self.player.start(link.scenario, link.cursor);
+        self.player.playback.mode = Mode::Autoplay;
+        self.player.note = link.note;
+        if link.other_engine {
+            self.player.report_error(notice::text::OTHER_VERSION.into());
+        }
+        effects
+    }
+
+    fn adopt_cluster(&mut self, scenario: &Scenario) {
+        self.protocol = scenario.protocol;
+        self.choose_servers(scenario.nodes.len());
+        self.has_acted = self.servers.is_some() || has_visitor_faults(scenario);
+    }
+
+    /// Chooses the number of servers. The protocol's usual number is no choice, so it does not bind another protocol.
+    fn choose_servers(&mut self, count: usize) {
+        let usual_count = scenario_of(self.protocol, None).parsed().map(|scenario| scenario.nodes.len());
+        self.servers = Some(count).filter(|count| Some(*count) != usual_count);
+    }
+
+    /// Starts a run of `protocol` with that many `servers`, unless the screen already shows one.
+    pub(crate) fn switch_to(&mut self, protocol: ProtocolName, servers: Option<usize>) -> Vec<Effect> {
+        if (protocol, servers) == (self.protocol, self.servers) {
+            return Vec::new();
+        }
+        self.servers = servers;
+        self.start(protocol, Vec::new())
+    }
+
+    /// Whether the visitor can change the number of servers. The host of an embedded page has chosen it.
+    pub fn is_resizable(&self) -> bool {
+        self.template.is_none()
     }
 
     pub(crate) fn reduce(&mut self, action: Action) -> Vec<Effect> {
+        self.has_acted |= matches!(action, Action::Home(_) | Action::Fault(_) | Action::Next | Action::Back);
         match action {
-            Action::Home(HomeAction::Start(protocol)) => {
+            Action::Home(action) => {
                 // The visitor has not chosen the pause at a violation.
                 self.player.playback.playing |= has_diverged(&self.view);
-                self.start(protocol, Vec::new())
+                match action {
+                    HomeAction::Start(protocol) => self.start(protocol, Vec::new()),
+                    HomeAction::Resize(count) if server_counts(self.protocol).contains(&count) => {
+                        self.choose_servers(count);
+                        self.start(self.protocol, Vec::new())
+                    }
+                    HomeAction::Resize(_) => Vec::new(),
+                }
             }
-            Action::Home(HomeAction::Inject(fault)) => self.inject_fault(fault),
+            Action::Fault(fault) => self.inject_fault(fault),
             Action::Frame(elapsed_ms) => self.play_frame(elapsed_ms),
-            // The outage has steps of its own.
-            Action::Next if self.leave_behind.is_some() => {
-                self.player.begin_manual_step();
-                Vec::new()
-            }
             // Without this limit, the timeline would keep growing under a pointer at its end.
             Action::Seek(time) => self.player.seek(time.min(self.furthest_time)),
             action => self.player.reduce(action),
         }
     }
 
+    /// Injects `fault` at the cursor. It replaces the faults that the visitor has gone back from.
+    fn inject_fault(&mut self, fault: Fault) -> Vec<Effect> {
+        let run = self.player.run();
+        let location = run.cursor.location();
+        if self.player.is_computing() || fault.commands(&run.cursor.view).is_none() {
+            return Vec::new();
+        }
+        self.furthest_time = location.time;
+        let is_past = |step: &Step| Micros::from(step.at) <= location.time;
+        // The steps of an embedded page's own scenario stay.
+        let Some(scenario) =
+            run.scenario.parsed().filter(|scenario| self.template.is_none() && !scenario.steps.iter().all(is_past))
+        else {
+            return self.player.inject_fault(fault);
+        };
+        let mut scenario = scenario.clone();
+        scenario.steps.retain(is_past);
+        self.pending_fault = Some(fault);
+        self.player.replace_scenario(scenario, location)
+    }
+
     /// Starts a new run, which receives the faults in `inherited_faults` once it has opened.
     fn start(&mut self, protocol: ProtocolName, inherited_faults: Vec<Command>) -> Vec<Effect> {
         let speed = self.player.playback.speed;
-        let scenario = self.template.clone().unwrap_or_else(|| scenario_of(protocol));
+        self.servers = self.servers.map(|count| count.max(*server_counts(protocol).start()));
+        let scenario = self.template.clone().unwrap_or_else(|| scenario_of(protocol, self.servers));
         let effects = self.load(scenario, None);
         self.player.run_mut().seek_target = Some(SeekTarget::Operation(OPENING_WRITE));
         if !self.view.nodes.is_empty() {
@@ -195,8 +262,7 @@ impl Home {
         self.recent = Shared::default();
         self.furthest_time = Micros::ZERO;
         self.inherited_faults = inherited_faults;
-        self.leave_behind = None;
-        self.is_lie_pending = false;
+        self.pending_fault = None;
         effects
     }
 
@@ -208,51 +274,6 @@ impl Home {
         effects
     }
 
-    fn inject_fault(&mut self, fault: Fault) -> Vec<Effect> {
-        let Some(commands) = fault.commands(&self.player.run().cursor.view) else { return Vec::new() };
-        self.leave_behind = None;
-        self.stop_waiting_for_lie();
-        self.is_lie_pending =
-            fault == Fault::AddByzantine && !self.player.is_computing() && !faults::is_settled(&self.view);
-        if self.is_lie_pending {
-            self.player.notice = Some(Notice { text: text::LIE_PENDING.into(), is_error: false, offers_undo: false });
-            self.play_consequences();
-            return self.inject(faults::repairs(&self.view));
-        }
-
-        if fault == Fault::LeaveBehind && !self.player.is_computing() {
-            let cursor = &self.player.run().cursor;
-            let outage = Outage::new(&cursor.view, cursor.timeline.marks());
-            self.leave_behind = outage.map(|outage| LeaveBehind::new(outage, cursor.time));
-            self.play_consequences();
-        }
-        self.inject(commands)
-    }
-
-    /// Plays on after a fault, unless the visitor goes from step to step by hand.
-    fn play_consequences(&mut self) {
-        self.player.playback.playing = self.player.playback.mode != Mode::Manual;
-    }
-
-    fn stop_waiting_for_lie(&mut self) {
-        if core::mem::take(&mut self.is_lie_pending) {
-            self.player.notice = None;
-        }
-    }
-
-    fn inject(&mut self, commands: Vec<Command>) -> Vec<Effect> {
-        if commands.is_empty() || self.player.is_computing() {
-            return Vec::new();
-        }
-        self.furthest_time = self.player.run().cursor.time;
-        self.play_consequences();
-        let mut effects = Vec::new();
-        for command in commands {
-            effects.extend(self.player.execute(command));
-        }
-        effects
-    }
-
     /// Plays `elapsed_ms` milliseconds of real time.
     fn play_frame(&mut self, elapsed_ms: f64) -> Vec<Effect> {
         let Some(frame_ms) = self.player.begin_frame(elapsed_ms) else { return Vec::new() };
@@ -261,31 +282,22 @@ impl Home {
         if self.player.history.unconfirmed.is_some() || !run.has_reached_seek_target() {
             return Vec::new();
         }
-        let is_lie_due = self.is_lie_pending && faults::is_settled(&self.view);
-        let is_too_old = run.cursor.time >= MAX_AGE && self.leave_behind.is_none();
+        let is_too_old = run.cursor.time >= MAX_AGE && !self.player.faults.is_leaving_server_behind();
         let had_diverged = has_diverged(&run.cursor.view);
 
-        // Only the visitor may interrupt a sentence.
-        let playback = &mut self.player.playback;
-        if (is_lie_due || is_too_old) && playback.mode == Mode::Autoplay && !playback.reading.read_for(frame_ms) {
-            return Vec::new();
-        }
-        if is_lie_due {
-            self.stop_waiting_for_lie();
-            return self.inject(Fault::AddByzantine.commands(&self.view).unwrap_or_default());
-        }
         if is_too_old {
+            // Only the visitor may interrupt a sentence.
+            let playback = &mut self.player.playback;
+            if playback.mode == Mode::Autoplay && !playback.reading.read_for(frame_ms) {
+                return Vec::new();
+            }
             let effects = self.start(self.protocol, faults::commands_to_reproduce(&self.view));
             self.player.notice = Some(Notice { text: text::RUN_REPLACED.into(), is_error: false, offers_undo: false });
             return effects;
         }
 
-        let effects = if let Some(leave_behind) = &mut self.leave_behind {
-            if let Some(restart) = leave_behind.play_frame(&mut self.player, frame_ms) {
-                self.leave_behind = None;
-                return self.inject(vec![restart]);
-            }
-            self.player.prefetch()
+        let effects = if let Some(effects) = self.player.play_fault_frame(frame_ms) {
+            effects
         } else if self.player.plays_by_steps() {
             let Some(destination) = self.player.step_destination(frame_ms) else { return Vec::new() };
             self.player.end_step_frame(destination)
@@ -309,7 +321,6 @@ impl Home {
 
         let cursor = &run.cursor;
         self.furthest_time = self.furthest_time.max(cursor.time);
-        self.leave_behind.take_if(|leave_behind| leave_behind.is_abandoned(cursor.time));
 
         if self.view != cursor.view {
             let writes = cursor.committed_requests();
@@ -319,13 +330,20 @@ impl Home {
                 Shared::new(cursor.recent_events(self.player.linger(), &|index| writes.last() == Some(&index)));
         }
 
+        if let Some(fault) = self.pending_fault.take() {
+            return self.player.inject_fault(fault);
+        }
         let inherited_faults = core::mem::take(&mut self.inherited_faults);
-        self.inject(inherited_faults)
+        self.player.execute_all(inherited_faults)
     }
 }
 
+fn has_visitor_faults(scenario: &Scenario) -> bool {
+    scenario.steps.len() > scenario_of(scenario.protocol, None).steps().len()
+}
+
 /// Whether `scenario` is one of [`PROTOCOLS`] with only such faults as the first screen can inject.
-fn is_home_run(scenario: &Scenario) -> bool {
+pub(crate) fn is_home_run(scenario: &Scenario) -> bool {
     let is_fault = |step: &Step| {
         matches!(
             step.command,
@@ -335,21 +353,28 @@ fn is_home_run(scenario: &Scenario) -> bool {
                     | StepCommand::Timeout(_)
                     | StepCommand::Partition(_)
                     | StepCommand::Heal
+                    | StepCommand::Drop(MessageTarget::Pattern(_))
                     | StepCommand::Byzantine { .. }
             )
         )
     };
-    if !scenario.steps.iter().all(is_fault) {
+    if !scenario.steps.iter().all(is_fault) || !server_counts(scenario.protocol).contains(&scenario.nodes.len()) {
         return false;
     }
     let toml_without_steps = |scenario: &Scenario| Scenario { steps: Vec::new(), ..scenario.clone() }.to_toml();
-    let built_in = scenario_of(scenario.protocol);
+    let built_in = scenario_of(scenario.protocol, Some(scenario.nodes.len()));
     built_in.parsed().is_some_and(|built_in| toml_without_steps(built_in) == toml_without_steps(scenario))
 }
 
-/// The scenario of `protocol`, which is empty if the first screen does not offer it.
-fn scenario_of(protocol: ProtocolName) -> Document {
-    PROTOCOLS.iter().find(|(name, _)| *name == protocol).map(|(_, toml)| Document::from(*toml)).unwrap_or_default()
+/// The scenario of `protocol` with that many `servers`. It is empty if the first screen does not offer the protocol.
+fn scenario_of(protocol: ProtocolName, servers: Option<usize>) -> Document {
+    let toml = PROTOCOLS.iter().find(|(name, _)| *name == protocol).map(|(_, toml)| *toml);
+    let Some(mut scenario) = toml.and_then(|toml| Scenario::from_toml(toml).ok()) else { return Document::default() };
+    if let Some(count) = servers {
+        scenario.nodes = (1..).map(NodeId).take(count).collect();
+        scenario.voters.clone_from(&scenario.nodes);
+    }
+    scenario.into()
 }
 
 /// Whether honest nodes have committed different values.
