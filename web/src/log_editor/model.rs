@@ -251,7 +251,7 @@ impl Laboratory {
 
     fn shows_logs(&self, preferences: &Preferences) -> bool {
         let views = self.shown_views(preferences);
-        matches!(views, Views::Log | Views::Both) || (views.has_lower_view() && preferences.fits_two_views)
+        matches!(views, Views::Log | Views::Both) || (views == Views::Lanes && preferences.fits_two_views)
     }
 
     fn open_log_editor(&mut self, preferences: &Preferences) {

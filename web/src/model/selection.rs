@@ -98,12 +98,6 @@ impl Views {
         matches!(self, Self::Both | Self::Ring | Self::Lanes | Self::Round)
     }
 
-    /// Whether the log, or the run's board if it has one, appears below the picture.
-    #[must_use]
-    pub fn has_lower_view(self) -> bool {
-        matches!(self, Self::Both | Self::Lanes)
-    }
-
     /// Returns the name used in share links.
     #[must_use]
     pub fn name(self) -> &'static str {
