@@ -58,7 +58,14 @@ onScreens([PROJECTOR, PHONE], () => {
       await expect.poll(() => page.evaluate(slideFits), `question ${number}`).toBe(true);
       await lab.press("PageDown");
       await page.waitForFunction(() => document.querySelector("[data-testid=hint]").textContent !== "");
-      await lab.press("PageDown");
+      const captions = new Set();
+      while ((await page.getByTestId("page").getAttribute("data-phase")) === "running") {
+        const { seconds } = await lab.state();
+        captions.add(await lab.hint.textContent());
+        await lab.press("PageDown");
+        await lab.until((state) => !state.playing && state.seconds > seconds);
+      }
+      expect(captions.size, "the remote stops at each caption").toBeGreaterThan(1);
       await expectPage(page, lesson, number, "answered");
       await expect.poll(() => page.evaluate(slideFits), `answer ${number}`).toBe(true);
       await lab.checkScreen(`answer ${number}`);

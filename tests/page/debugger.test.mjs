@@ -89,7 +89,8 @@ test("a rule that the run never evaluates leads to a run that does", async ({ la
 test("a lesson offers the debugger after its answer", async ({ lab, page }) => {
   await lab.open("#learn=first-election/2");
   await expect(page.getByTestId("open-debugger")).toHaveCount(0);
-  await lab.press("PageDown", "PageDown");
+  await lab.click("turn");
+  await lab.click("turn");
   await lab.click("open-debugger");
   await lab.click("previous-step");
   await expect(heading(page)).toHaveText(/^n\d handles /);

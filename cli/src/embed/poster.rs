@@ -165,7 +165,7 @@ fn caption(figure: &mut Figure, at: Time, is_opening: bool) -> String {
     let text = match script.captions.iter().find(|(time, _)| *time == at) {
         Some((_, text)) => rich_text(text),
         None if is_opening && !script.scenario.about.is_empty() => rich_text(&script.scenario.about),
-        None => escape(&figure.narration(at)),
+        None => escape(&figure.narration(at, false)),
     };
     format!("<span>{text}</span>")
 }

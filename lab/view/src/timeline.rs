@@ -461,6 +461,16 @@ impl Timeline {
         });
     }
 
+    /// The position at the end of the event that contains the record before `position`. The notes of a node's step
+    /// precede the resulting state record.
+    #[must_use]
+    pub fn event_end(&self, mut position: u64) -> u64 {
+        while self.record(position).is_some_and(|record| !record.body.begins_an_event()) {
+            position += 1;
+        }
+        position
+    }
+
     /// The position after the last record at or before `time`.
     #[must_use]
     pub fn position_at(&self, time: Time) -> u64 {

@@ -78,7 +78,7 @@ async function recordVideo(figure, { from, to, style, speed, onProgress }, signa
   if (!mimeType) throw new Error(STRINGS.noVideo);
   const times = [from];
   await inSlices(signal, () => {
-    times.push(Math.min(figure.advance(/** @type {number} */ (times.at(-1)), VIDEO_FRAME_MS * speed), to));
+    times.push(Math.min(figure.advance(/** @type {number} */ (times.at(-1)), VIDEO_FRAME_MS * speed, false), to));
     if (times.length > VIDEO_FRAMES_MAX) throw new Error(STRINGS.longVideo);
     return /** @type {number} */ (times.at(-1)) >= to;
   });

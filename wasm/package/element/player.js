@@ -16,8 +16,8 @@ import { STRINGS } from "./strings.js";
 
 /** The maximum real time that one frame can advance playback by, so that a slow frame skips nothing. */
 const FRAME_MS_MAX = 100;
-/** Determines how long a caption is shown if playback does not pause for it. */
-const READING_MS_PER_LETTER = 60;
+/** Determines how long a caption is shown if playback does not pause for it. `pacing.rs` has the same value. */
+const READING_MS_PER_WORD = 250;
 /** Below this width in CSS pixels, a figure shows its `narrow-panels`. */
 const NARROW_WIDTH = 480;
 
@@ -214,12 +214,15 @@ export class Player {
   }
 
   /**
-   * Pauses at the next mark (+1) or the previous one (-1).
+   * Pauses at the next step (+1) or the previous one (-1). The author's captions are the steps of a figure that has any.
    * @param {number} direction
    */
   async jump(direction) {
     await this.#prepare(this.#info.end);
-    const times = this.#figure.marks().map(({ at }) => at);
+    const marks = this.#figure.marks();
+    const hasCaptions = marks.some(({ kind }) => kind === "caption");
+    const step = hasCaptions ? undefined : this.#figure.step(this.time, direction);
+    const times = step === undefined ? marks.map(({ at }) => at) : [step];
     const next = Math.min(this.#info.end, ...times.filter((at) => at > this.time));
     const previous = Math.max(this.#info.start, ...times.filter((at) => at < this.time));
     await this.seek(direction > 0 ? next : previous);
@@ -305,7 +308,7 @@ export class Player {
 
   /** @param {Span[]} parts */
   #showMessage(parts, isError = false) {
-    this.#caption = { spans: parts, remaining: plainText(parts).length * READING_MS_PER_LETTER, isError };
+    this.#caption = { spans: parts, remaining: plainText(parts).split(" ").length * READING_MS_PER_WORD, isError };
   }
 
   /** Returns the URL fragment that opens the run at the current time in Quorumscope. */
@@ -370,7 +373,9 @@ export class Player {
     const elapsed = Math.min(now - (this.#lastFrame ?? now), FRAME_MS_MAX);
     this.#lastFrame = now;
     const playing = this.state === "playing";
-    const next = playing ? this.#figure.advance(this.time, elapsed * this.#speed()) : this.time;
+    const bySteps = this.#playsBySteps();
+    const rests = !playing || (bySteps && this.#caption);
+    const next = rests ? this.time : this.#figure.advance(this.time, elapsed * this.#speed(), bySteps);
     if (!this.#complete) {
       this.#complete = this.#figure.prepare(this.#info.end);
       this.#marks = this.#figure.marks();
@@ -439,7 +444,7 @@ export class Player {
     this.#view.show({
       info: this.#info,
       marks: this.#marks,
-      svg: this.#figure.frame(this.time, { ...style, playing: this.state === "playing" }),
+      svg: this.#figure.frame(this.time, { ...style, playing: this.state === "playing", bySteps: this.#showsStep() }),
       nodes: this.#figure.nodes(this.time, style),
       text: outcome?.text ? [{ text: outcome.text }] : this.#captionText(),
       stressed: Boolean(this.#caption) && !this.#opening && !outcome,
@@ -456,7 +461,7 @@ export class Player {
     const { about, control } = this.#info;
     if (this.#caption) return this.#caption.spans;
     if (this.#opening && about) return spans(about);
-    return [{ text: this.#figure.narration(this.time) || (control ? "" : STRINGS.hint) }];
+    return [{ text: this.#figure.narration(this.time, this.#showsStep()) || (control ? "" : STRINGS.hint) }];
   }
 
   /** Returns the label of the button next to the caption, or "" if the figure is not waiting for the user. */
@@ -469,6 +474,17 @@ export class Player {
 
   #autoplays() {
     return this.#host.autoplay && !this.#reducedMotion.matches;
+  }
+
+  /** With a `speed`, playback is continuous, and captions name whole episodes. */
+  #playsBySteps() {
+    return this.#host.speed === null;
+  }
+
+  /** The first frame must equal the poster. The author's captions and the outcome are not about the narrator's step. */
+  #showsStep() {
+    const isInside = this.time > this.#info.start && this.time < this.#info.end;
+    return this.#playsBySteps() && isInside && !this.#opening && !this.#caption;
   }
 
   #speed() {

@@ -3,6 +3,8 @@
 export const STRINGS = {
   play: "Play",
   pause: "Pause",
+  previous: "Back",
+  next: "Next",
   fromStart: "Play from the start",
   resume: "Continue",
   again: "Play again",

@@ -118,6 +118,7 @@ export interface FrameOptions {
   selected?: string;
   still?: boolean;
   playing?: boolean;
+  bySteps?: boolean;
   from?: number;
   to?: number;
 }

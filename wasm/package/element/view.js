@@ -2,7 +2,7 @@
 // reused, so they keep keyboard focus. Until the first frame, the view lies over the poster and shows only its buttons.
 
 import { stylesheet } from "engine";
-import { TRANSPORT, TRANSPORT_ICONS } from "../../../web/static/shell/parts.js";
+import { TRANSPORT_ICONS } from "../../../web/static/shell/parts.js";
 import CONTROL_CSS from "./control.css";
 import VIEW_CSS from "./view.css";
 import { ControlView } from "./control-view.js";
@@ -31,16 +31,13 @@ const ICONS = {
   reset: "M2.7 9a5.4 5.4 0 1 0 .8-4M3 2v3.4h3.4",
   open: "M9.5 2.5h4v4M13.5 2.5l-6 6M11.5 10v3.5h-9v-9H6",
 };
-/** @param {keyof typeof TRANSPORT | "pause" | "reset" | "open"} name */
+/** @param {keyof typeof ICONS} name */
 const icon = (name) => `<svg class="icon" viewBox="0 0 16 16" aria-hidden="true"><path d="${ICONS[name]}"/></svg>`;
 /** @param {"write" | "partition" | "heal"} name */
 const tool = (name) => `<button id="${name}" title="${STRINGS[name][1]}">${STRINGS[name][0]}</button>`;
-/**
- * @param {string} id
- * @param {keyof typeof TRANSPORT} name
- */
-const jump = (id, name) =>
-  `<button id="${id}" title="${TRANSPORT[name]}" aria-label="${TRANSPORT[name]}">${icon(name)}</button>`;
+/** @param {"previous" | "next"} id */
+const jump = (id) =>
+  `<button id="${id}" title="${STRINGS[id]}" aria-label="${STRINGS[id]}">${icon(`${id}-mark`)}</button>`;
 
 const MARKUP = `
   <div id="head" part="head">
@@ -49,9 +46,9 @@ const MARKUP = `
   <div id="stage" class="stage"><div id="picture"></div><div id="nodes"></div></div>
   <div id="caption" part="caption"><p id="text"></p><button id="offer"></button></div>
   <div id="bar" part="controls">
-    ${jump("previous", "previous-mark")}
+    ${jump("previous")}
     <button id="toggle">${icon("play")}${icon("pause")}</button>
-    ${jump("next", "next-mark")}
+    ${jump("next")}
     <div id="track">
       <div id="ticks"></div>
       <div id="cursor"></div>

@@ -22,6 +22,7 @@ pub mod icons;
 pub mod lessons;
 pub mod narration;
 mod outcome;
+pub mod pacing;
 mod player;
 mod recording;
 pub mod rich_text;

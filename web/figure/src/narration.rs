@@ -1,4 +1,4 @@
-//! Connects the narrator (`presentation::narration`) to a scenario and to the speed of its playback.
+//! Connects the narrator (`captions`) to a scenario and to the speed of its playback.
 
 use quorumscope_lab::scenario::Scenario;
 use quorumscope_view::captions::{Caption, Conditions};
@@ -15,12 +15,19 @@ pub fn conditions(scenario: &Scenario) -> Conditions {
     Conditions { has_rules_off: !scenario.rules_off.is_empty(), is_weakened: is_weakened(scenario) }
 }
 
-/// The plain text of `caption` in a figure, which has space for the headline and either the detail or the principle.
-/// It is empty if nothing has happened yet, so that the element can suggest an action instead.
+/// Shortens `caption` for a figure, which has space for the headline and either the detail or the principle.
+pub(crate) fn for_figure(mut caption: Caption) -> Caption {
+    if !caption.detail.is_empty() {
+        caption.principle.clear();
+    }
+    caption
+}
+
+/// The plain text of `caption`. It is empty if nothing has happened yet, so that the element can suggest an action.
 pub(crate) fn figure_text(caption: Caption) -> String {
     if caption.is_idle && caption.topic.is_none() {
         return String::new();
     }
-    let reason = if caption.detail.is_empty() { glossary::plain(&caption.principle) } else { caption.detail };
+    let reason = caption.detail + &glossary::plain(&caption.principle);
     if reason.is_empty() { caption.headline } else { caption.headline + " " + &reason }
 }

@@ -10,6 +10,7 @@ use quorumscope_core::types::Time;
 use quorumscope_lab::scenario::share::{self, ShareLink};
 use quorumscope_lab::scenario::{RunError, Scenario};
 use quorumscope_view::View;
+use quorumscope_view::captions::Caption;
 use quorumscope_view::chart::{Chart, Charts};
 use quorumscope_view::lanes::Lanes;
 use quorumscope_view::timeline::MarkKind;
@@ -19,11 +20,13 @@ use crate::draw::traffic::LabelHistory;
 use crate::draw::{FRAME_MS, Film, FrameData, FrameOptions, Panel, RingInputs};
 use crate::narration::{self, READING_MS};
 use crate::outcome::{FinishedRun, Outcome};
+use crate::pacing::Reading;
 use crate::recording::{Event, EventKind, Recording};
 use crate::scene::lanes;
 use crate::scene::layout::TRANSITION_MS;
 use crate::scene::motion::{Loss, Micros, Pace};
 use crate::scene::sides::{connected_components, is_weakened};
+use crate::scene::step::Step;
 use crate::script::Script;
 use crate::speed::latency;
 
@@ -52,6 +55,8 @@ pub struct Figure {
     charts: Charts,
     /// The message labels of the latest frame.
     label_history: LabelHistory,
+    /// The reader's progress with the sentence that playback by steps has shown last.
+    reading: (Caption, Reading),
     pending_command: Option<PendingCommand>,
     animation: Option<AnimationJob>,
 }
@@ -85,6 +90,7 @@ impl Figure {
             chart: Chart::default(),
             charts: Charts::default(),
             label_history: LabelHistory::default(),
+            reading: Default::default(),
             pending_command: None,
             animation: None,
         })
@@ -152,6 +158,66 @@ impl Figure {
         let next_caption = captions.iter().map(|(at, _)| *at).find(|caption| *caption > at);
         let next_stop = next_caption.unwrap_or(*end).min(*end).min(self.simulated_until());
         target.min(next_stop).max(at)
+    }
+
+    /// Like [`advance`](Self::advance), but each step of the narrator stays until it can have been read.
+    pub fn advance_by_steps(&mut self, at: Time, real_ms: f64) -> Time {
+        self.prepare(at);
+        let caption = self.step_caption(at).unwrap_or_default();
+        let next_caption = self.script.captions.iter().map(|(at, _)| *at).find(|caption| *caption > at);
+        let next_notice = self.recording.notices.iter().map(|(at, _)| *at).find(|notice| *notice > at);
+        let next_stops = [self.next_step(at), next_caption, next_notice, Some(self.simulated_until())];
+        let destination = next_stops.into_iter().flatten().fold(self.script.end, Time::min).max(at);
+
+        let (shown, reading) = &mut self.reading;
+        if !caption.says_the_same_as(shown) {
+            reading.begin(&caption);
+            *shown = caption;
+        }
+        let Some(reached) = reading.travel(Micros::from(at), Micros::from(destination), self.script.speed(), real_ms)
+        else {
+            return at;
+        };
+        if reached == Micros::from(destination) {
+            reading.end_journey();
+            return destination;
+        }
+        // Rounding must not bring the next sentence early.
+        Time(reached.ceil().whole_micros().min(destination.0.saturating_sub(1))).max(at)
+    }
+
+    /// The time of the first step after `at` with a new sentence, as far as the run has been simulated.
+    pub fn next_step(&mut self, at: Time) -> Option<Time> {
+        let position = self.recording.timeline.position_at(at);
+        Some(self.recording.steps().next(position)?.at)
+    }
+
+    /// The last time before `at` at which a new sentence appeared.
+    pub fn previous_step(&mut self, at: Time) -> Option<Time> {
+        let position = self.recording.timeline.position_at(Time(at.0.checked_sub(1)?));
+        Some(self.recording.steps().previous(position + 1)?.at)
+    }
+
+    /// The caption of the latest step at `at`. A figure's cursor is a time, so of several steps in one instant it shows
+    /// the last.
+    fn step_caption(&mut self, at: Time) -> Option<Caption> {
+        let position = self.recording.timeline.position_at(at);
+        self.recording.steps().caption(position).map(narration::for_figure)
+    }
+
+    /// The messages of the step that ends at `at`, or else of the one under way.
+    fn step(&mut self, at: Time) -> Step {
+        let focus = self.step_caption(at).and_then(|caption| caption.focus);
+        let position = self.recording.timeline.position_at(at);
+        let steps = self.recording.steps();
+        let ended = steps.latest(position).filter(|end| end.at == at);
+        let range = match ended {
+            Some(end) => (steps.start_of(end.position), end.position),
+            None => (steps.start_of(position + 1), position),
+        };
+        let timeline = &mut self.recording.timeline;
+        let view = timeline.view_at(position).clone();
+        Step::new(timeline, &view, range, ended.is_some(), focus)
     }
 
     /// Picks a time for the initial frame. Call `prepare` for the script's [`poster_time`](Script::poster_time) first.
@@ -229,18 +295,22 @@ impl Figure {
     }
 
     /// Returns the narrator's caption at time `at`, unless the figure has a recent notice of its own. The text is empty
-    /// if nothing has happened yet.
-    pub fn narration(&mut self, at: Time) -> String {
+    /// if nothing has happened yet. It names the latest step if playback is `by_steps`, and else the whole episode.
+    pub fn narration(&mut self, at: Time, by_steps: bool) -> String {
         let at = at.min(self.simulated_until());
         let read_until = Time(at.0.saturating_sub(self.simulated_span(READING_MS).whole_micros()));
-        let Recording { timeline, narrator, notices, .. } = &mut self.recording;
-        if let Some((_, notice)) = notices.iter().rfind(|(time, _)| (read_until..=at).contains(time)) {
+        if let Some((_, notice)) = self.recording.notices.iter().rfind(|(time, _)| (read_until..=at).contains(time)) {
             return notice.clone();
         }
+        if by_steps {
+            return self.step_caption(at).map(narration::figure_text).unwrap_or_default();
+        }
 
+        let Recording { timeline, narrator, .. } = &mut self.recording;
         let position = timeline.position_at(at);
         let conditions = narration::conditions(&self.script.scenario);
-        narration::figure_text(narrator.caption(position, timeline.view_at(position), read_until, conditions))
+        let caption = narrator.caption(position, timeline.view_at(position), read_until, conditions);
+        narration::figure_text(narration::for_figure(caption))
     }
 
     /// Describes how the run ends, if the script asks for that. Call `prepare` for the script's end first.
@@ -341,6 +411,7 @@ impl Figure {
         let details = self.script.details;
         let weakened = is_weakened(&self.script.scenario);
         let transition_duration = self.simulated_span(TRANSITION_MS);
+        let step = if options.by_steps { self.step(at) } else { Step::default() };
         let timeline = &mut self.recording.timeline;
 
         let (window_start, window_end) = window;
@@ -379,7 +450,8 @@ impl Figure {
         if !options.playing {
             self.label_history = LabelHistory::default();
         }
-        let ring_inputs = RingInputs { weakened, details, next_partition, label_history: self.label_history.clone() };
+        let ring_inputs =
+            RingInputs { weakened, details, next_partition, step, label_history: self.label_history.clone() };
         FrameData { view, time, losses, fade_duration, ring_inputs, lanes: &self.lanes, window, chart: &self.chart }
     }
 }

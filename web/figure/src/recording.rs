@@ -9,6 +9,9 @@ use quorumscope_view::captions::Narrator;
 use quorumscope_view::event_list::{self, Importance};
 use quorumscope_view::timeline::{Mark, MarkKind, Timeline};
 
+use crate::narration::conditions;
+use crate::pacing::{StepCache, Steps};
+
 /// The number of records after which a figure stops simulating.
 pub const MAX_RECORDS: u64 = 100_000;
 
@@ -98,6 +101,7 @@ pub(crate) struct Recording {
     /// The timeline is complete up to this time.
     pub simulated_until: Option<Time>,
     pub narrator: Narrator,
+    step_cache: StepCache,
     /// The times of the event list's headlines and of the notices. Playback does not fast-forward past them.
     pub notable_times: Vec<Time>,
     /// The figure's own messages about skipped steps and the record limit, oldest first.
@@ -118,6 +122,7 @@ impl Recording {
             timeline: Timeline::new(),
             simulated_until: None,
             narrator: Narrator::default(),
+            step_cache: StepCache::default(),
             notable_times: Vec::new(),
             notices: Vec::new(),
             events: Vec::new(),
@@ -128,6 +133,11 @@ impl Recording {
 
     pub fn scenario(&self) -> &Scenario {
         self.run.scenario()
+    }
+
+    pub fn steps(&mut self) -> Steps<'_> {
+        let conditions = conditions(self.run.scenario());
+        Steps { timeline: &mut self.timeline, narrator: &self.narrator, cache: &mut self.step_cache, conditions }
     }
 
     pub fn is_full(&self) -> bool {
@@ -167,6 +177,9 @@ impl Recording {
         let old_record_count = self.timeline.len();
         let old_mark_count = self.timeline.marks().len();
         let records = self.run.take_records();
+        if !records.is_empty() {
+            self.step_cache = StepCache::default();
+        }
         self.timeline.push_observed(records, &mut |position, record, view| {
             self.narrator.observe(position, record, view);
             self.terms.observe(record, view);

@@ -131,7 +131,7 @@ fn paper_run_opens_as_its_figure() {
 fn narration_keeps_markup_in_values() {
     let step = "[[step]]\nat = '700ms'\npropose = { set = { key = '*k*', value = '`v`' } }";
     let mut figure = prepared_figure(step, ms(800));
-    let captions: Vec<String> = (700..800).step_by(5).map(|millis| figure.narration(ms(millis))).collect();
+    let captions: Vec<String> = (700..800).step_by(5).map(|millis| figure.narration(ms(millis), false)).collect();
     assert!(captions.iter().any(|caption| caption.contains("*k*") && caption.contains("`v`")), "{captions:?}");
 }
 
@@ -194,7 +194,58 @@ fn playback_stops_at_captions_and_skips_idle_time() {
     let elected_at = figure.events()[0].at;
     let slow_frames = visited.iter().filter(|at| at.0.abs_diff(elected_at.0) < 5_000).count();
     assert!(slow_frames >= 40, "10 ms around the election take {slow_frames} frames");
-    assert!(figure.narration(elected_at).contains("became leader"));
+    assert!(figure.narration(elected_at, false).contains("became leader"));
+}
+
+#[test]
+#[ignore = "slow without optimisation"]
+fn playback_by_steps_leaves_time_to_read_each_sentence() {
+    const FRAME_MS: f64 = 50.0;
+    for name in ["leader-crash", "snapshot", "paxos-stable-leader", "pbft-silent-primary", "hotstuff-chain"] {
+        let mut figure = prepared_figure(name, Time(0));
+        let Script { start, end, .. } = *figure.script();
+        while !figure.prepare(end) {}
+        let mut at = start;
+        let mut sentences = vec![(figure.narration(at, true), 0.0)];
+        while at < end {
+            at = figure.advance_by_steps(at, FRAME_MS);
+            let (shown, shown_ms) = sentences.last_mut().expect("it is not empty");
+            *shown_ms += FRAME_MS;
+            assert!(*shown_ms < 20_000.0, "{name} stays at {at:?}: {shown}");
+            let text = figure.narration(at, true);
+            if text != *shown {
+                sentences.push((text, 0.0));
+            }
+        }
+
+        assert!(sentences.len() > 5, "{name}: {sentences:#?}");
+        for (index, (text, shown_ms)) in sentences[..sentences.len() - 1].iter().enumerate() {
+            let (headline, reason) = text.split_once(". ").unwrap_or((text, ""));
+            let is_given = sentences[..index].iter().any(|(earlier, _)| earlier.ends_with(reason));
+            let word_count = if is_given { headline } else { text }.split_whitespace().count();
+            assert!(*shown_ms >= word_count as f64 * 250.0, "{name}: {shown_ms} ms for {text}");
+        }
+    }
+}
+
+#[test]
+fn steps_go_forward_and_back_with_their_arrows() {
+    let mut figure = prepared_figure(&format!("protocol = 'pbft'\nnodes = 4\n{PROPOSAL_STEP}"), ms(1_000));
+    let mut times = vec![ms(700)];
+    while !figure.narration(times[times.len() - 1], true).contains("has the result of x=1") {
+        times.push(figure.next_step(times[times.len() - 1]).expect("the write ends"));
+    }
+    assert!((5..=7).contains(&times.len()), "{times:?}");
+    for pair in times[1..].windows(2) {
+        assert_eq!(figure.previous_step(pair[1]), Some(pair[0]));
+    }
+
+    let prepared_at = *times.iter().find(|at| figure.narration(**at, true).contains("prepared x=1")).expect("a step");
+    let mut has_label = |by_steps| {
+        let texts = svg_texts(&figure.frame(prepared_at, &FrameOptions { by_steps, ..FrameOptions::default() }));
+        texts.iter().any(|text| text.starts_with("Commit"))
+    };
+    assert_eq!((has_label(true), has_label(false)), (false, true), "the commits belong to the next step");
 }
 
 /// The figure's distinct captions, sampled every millisecond.
@@ -202,7 +253,7 @@ fn all_captions(source: &str) -> Vec<String> {
     let mut figure = prepared_figure(source, Time(0));
     let end = figure.script().end;
     while !figure.prepare(end) {}
-    let mut captions: Vec<String> = (0..=end.0 / 1_000).map(|millis| figure.narration(ms(millis))).collect();
+    let mut captions: Vec<String> = (0..=end.0 / 1_000).map(|millis| figure.narration(ms(millis), false)).collect();
     captions.dedup();
     captions
 }
@@ -233,9 +284,9 @@ fn caption_claims_no_guarantee_if_rule_is_off() {
 #[test]
 fn notice_of_skipped_step_gives_way_to_narrator() {
     let mut figure = prepared_figure("until = '1s'\n[[step]]\nat = '10ms'\ncrash = 'leader'", ms(1_000));
-    assert_eq!(figure.narration(ms(9)), "");
-    assert!(figure.narration(ms(10)).starts_with("Skipped"));
-    assert!(figure.narration(ms(1_000)).contains("became leader"));
+    assert_eq!(figure.narration(ms(9), false), "");
+    assert!(figure.narration(ms(10), false).starts_with("Skipped"));
+    assert!(figure.narration(ms(1_000), false).contains("became leader"));
 }
 
 #[test]
@@ -342,7 +393,7 @@ fn busy_run_stops_at_record_limit() {
     let slices = core::iter::repeat_with(|| figure.prepare(ms(60_000))).take_while(|done| !done).count();
     let end = figure.script().end;
     assert!(slices > 50 && end < ms(10_000), "{slices} slices up to {end:?}");
-    assert!(figure.narration(end).starts_with("The figure ends here"));
+    assert!(figure.narration(end, false).starts_with("The figure ends here"));
 }
 
 #[test]

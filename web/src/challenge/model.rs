@@ -10,6 +10,7 @@ use std::sync::Arc;
 
 use quorumscope_core::types::{NodeId, Time};
 use quorumscope_figure::challenges::{Attempt, Challenge, Move, Status, Turn, link};
+use quorumscope_figure::pacing::LONGEST_FRAME_MS;
 use quorumscope_view::View;
 
 use super::text;
@@ -21,7 +22,7 @@ use crate::model::{Action, Effect, Player, Preferences};
 use crate::scene::motion::Micros;
 use crate::scene::sides::is_weakened;
 use crate::shared::Shared;
-use crate::timeline::playback::{LONGEST_FRAME_MS, SeekTarget};
+use crate::timeline::playback::SeekTarget;
 
 /// How long the solution pauses at each move, in milliseconds, so that its label can be read.
 const MOVE_PAUSE_MS: f64 = 1_200.0;

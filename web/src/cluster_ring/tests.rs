@@ -168,7 +168,7 @@ fn hints_name_no_shape_of_a_single_view() {
         page.dispatch(Action::Open { scenario: scenarios::by_id(id).expect(id).toml.into(), at: None });
         let cursor = &mut page.model.player_mut().run_mut().cursor;
         for mark in &cursor.marks.clone().marks {
-            cursor.seek_position(cursor.event_end(mark.position), Micros::ZERO);
+            cursor.seek_position(cursor.timeline.event_end(mark.position), Micros::ZERO);
             let caption = cursor.caption(Time(0), Conditions::default());
             let hint =
                 hints::model::next_hint(&cursor.view, Capabilities::SIMULATION, Device::Keyboard).unwrap_or_default();

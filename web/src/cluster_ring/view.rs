@@ -313,9 +313,9 @@ fn traffic_layers(props: &Props, cluster: &ClusterPicture, overlay: &[Shape]) ->
         Some(compared) => cluster.compared_nodes(compared),
         None => Vec::new(),
     };
-    let layers =
-        [highlights, cluster.timers(view, *time), cluster.losses(frame), cluster.messages(view, frame, overlay)];
-    layers.map(Shape::group)
+    let losses = cluster.losses(frame);
+    let messages = cluster.messages(view, frame, &[overlay, &losses].concat());
+    [highlights, cluster.timers(view, *time), losses, messages].map(Shape::group)
 }
 
 /// The entry that has just been committed, and the strength of its flash from 1 down to 0.

@@ -91,7 +91,7 @@ impl Player {
         self.events.list.as_mut()?.reselect();
         self.selection = Some(selection);
         self.stop_playback();
-        self.seek_position(self.run().cursor.event_end(departure.unwrap_or(position + 1)));
+        self.seek_position(self.run().cursor.timeline.event_end(departure.unwrap_or(position + 1)));
         Some(self.prefetch())
     }
 

@@ -248,10 +248,7 @@ fn each_step_is_short_and_its_picture_shows_what_it_names() {
             page.inject(generate_fault(rng));
         }
     }
-    // A client's bubble can lack space, and its request may be in no log yet. Two of the 300 runs have such a step.
-    let is_about_client =
-        |flaw: &String| flaw.contains("is not drawn") && (flaw.contains(": Ann ") || flaw.contains(": Bob "));
-    assert!(flaws.len() <= 2 && flaws.iter().all(is_about_client), "{} flaws:\n{}", flaws.len(), flaws.join("\n"));
+    assert!(flaws.is_empty(), "{} flaws:\n{}", flaws.len(), flaws.join("\n"));
 }
 
 /// The button may be pressed in any phase of a write.

@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use quorumscope_core::types::Time;
 use quorumscope_figure::Panel;
+use quorumscope_figure::pacing::MS_PER_WORD;
 use quorumscope_lab::scenario::Scenario;
 
 use super::progress::{self, PageResult};
@@ -21,10 +22,8 @@ use crate::model::{Action, Effect, Player, Preferences};
 use crate::scene::motion::Micros;
 use crate::source::{Expectation, Response};
 
-/// A caption's base display time, in milliseconds.
+/// A caption's display time in addition to that of its words, in milliseconds. The learner also follows the picture.
 const CAPTION_BASE_MS: f64 = 700.0;
-/// A caption's additional display time per word, in milliseconds.
-const CAPTION_WORD_MS: f64 = 230.0;
 
 /// The ratio of the timeline's window to the duration of a page.
 const WINDOW_RATIO: f64 = 1.8;
@@ -185,6 +184,8 @@ impl LessonScreen {
         match action {
             Action::Lesson(action) => return self.on_lesson_action(action, preferences),
             Action::Frame(elapsed_ms) => return self.play_frame(elapsed_ms),
+            Action::Next if self.state.phase == Phase::Running => return self.go_to_next_caption(),
+            Action::Back if self.state.phase == Phase::Running => return self.go_to_previous_caption(),
             // A lesson has no menu for a message, so playback need not pause.
             Action::Select(selection) => self.player.selection = selection,
             Action::Response(Response::Choices(choices)) => self.on_choices(&choices),
@@ -288,6 +289,31 @@ impl LessonScreen {
         self.open_page(previous_lesson, last_page)
     }
 
+    /// Pauses at the next caption, or else shows the answer. The captions are a lesson's steps.
+    fn go_to_next_caption(&mut self) -> Vec<Effect> {
+        if self.player.is_computing() {
+            return Vec::new();
+        }
+        let (_, end) = self.state.outcome();
+        let next_index = self.state.caption_count_at(self.player.run().cursor.time);
+        let next_caption = self.state.slide().captions.get(next_index);
+        self.player.stop_playback();
+        self.player.seek(next_caption.map_or(end, |(at, _)| Micros::from(*at).min(end)))
+    }
+
+    /// Pauses at the previous caption. Before the first one is the question.
+    fn go_to_previous_caption(&mut self) -> Vec<Effect> {
+        let now = self.player.run().cursor.time;
+        let mut times = self.state.slide().captions.iter().map(|(at, _)| Micros::from(*at));
+        match times.rfind(|at| *at < now) {
+            Some(at) if !self.player.is_computing() => {
+                self.player.stop_playback();
+                self.player.seek(at)
+            }
+            Some(_) | None => self.go_back(),
+        }
+    }
+
     /// Stores which choices have come true in the known run.
     fn on_choices(&mut self, choices: &[Expectation]) {
         let run = self.player.run();
@@ -320,7 +346,7 @@ impl LessonScreen {
         let limit = match (current_caption, captions.get(next_index)) {
             (Some((shown_at, text)), Some((next_at, _))) => {
                 let word_count = text.split(' ').count();
-                let reading_ms = CAPTION_BASE_MS + CAPTION_WORD_MS * word_count as f64;
+                let reading_ms = CAPTION_BASE_MS + MS_PER_WORD * word_count as f64;
                 let caption_end = Micros::from(*next_at);
                 let duration = caption_end - Micros::from(*shown_at);
                 (now + duration * elapsed_ms / reading_ms).min(caption_end)

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use quorumscope_core::entry::EntryKind;
 use quorumscope_core::record::{Body, Names, Record};
 use quorumscope_core::types::{LogIndex, NodeId, Term, Time};
+use quorumscope_figure::pacing::StepCache;
 use quorumscope_lab::protocols::ProtocolName;
 use quorumscope_lab::state::MessageView;
 use quorumscope_view::View;
@@ -23,7 +24,6 @@ use super::selection::Selection;
 use crate::inspector;
 use crate::inspector::model::{Insight, WrittenEntries};
 use crate::live::model::gaps::Gaps;
-use crate::narration::steps::StepCache;
 use crate::scene::motion::{Loss, Micros};
 use crate::shared::Shared;
 use crate::traces::restatement::restate;
@@ -33,7 +33,9 @@ pub struct Cursor {
     pub(crate) timeline: Timeline,
     written_entries: WrittenEntries,
     pub(crate) narrator: Narrator,
-    pub(crate) steps: StepCache,
+    pub(crate) step_cache: StepCache,
+    /// The marks for which `step_cache` is valid.
+    pub(crate) steps_key: Shared<Marks>,
     gaps: Gaps,
     /// The descriptions of some marks, by their position in the run.
     mark_words: Vec<(u64, String)>,
@@ -149,7 +151,8 @@ impl Default for Cursor {
             timeline: Timeline::compressed(),
             written_entries: WrittenEntries::default(),
             narrator: Narrator::default(),
-            steps: StepCache::default(),
+            step_cache: StepCache::default(),
+            steps_key: Shared::default(),
             gaps: Gaps::default(),
             mark_words: Vec::new(),
             described_until: 0,
@@ -396,18 +399,8 @@ impl Cursor {
         if self.timeline.record(self.position).is_none() {
             return false;
         }
-        self.seek_position(self.event_end(self.position + 1), linger);
+        self.seek_position(self.timeline.event_end(self.position + 1), linger);
         true
-    }
-
-    /// Returns the position at the end of the event that contains the record before `position`. The notes of a node's
-    /// step precede the resulting state record.
-    #[must_use]
-    pub fn event_end(&self, mut position: u64) -> u64 {
-        while self.timeline.record(position).is_some_and(|record| !record.body.begins_an_event()) {
-            position += 1;
-        }
-        position
     }
 
     /// Goes one event back; false at the beginning.

@@ -105,7 +105,7 @@ impl Player {
             return self.go_to_rule(step, link.name);
         }
 
-        let event_end = cursor.event_end(position + 1);
+        let event_end = cursor.timeline.event_end(position + 1);
         self.stop_playback();
         self.seek_position(event_end);
         self.selection = Some(Selection::Record(record_id));
@@ -125,7 +125,7 @@ impl Player {
         let has_changed = run.narration.view_version != run.cursor.view_version
             || run.narration.held_subject != held_subject
             || run.narration.by_steps != by_steps
-            || (by_steps && held_subject.is_none() && run.narration.step.has_ended != run.cursor.is_at_step_end());
+            || (by_steps && held_subject.is_none() && run.is_at_step_end() != run.narration.step.has_ended);
         // An idle cluster has no records, but its latest episode still grows old.
         if has_changed || (now - run.narration.time).abs() > linger {
             let read_until = to_record_time((now - linger * READING_TIME_IN_LINGERS).max(Micros::ZERO));
@@ -139,11 +139,12 @@ impl Player {
                 // The steps of an election during an outage would pass too fast to be read.
                 let is_skipping = held_subject.is_some() && run.cursor.view.violations.is_empty();
                 let shown = Some((*run.narration.caption).clone());
-                caption = if is_skipping { shown } else { run.cursor.step_caption(conditions) };
+                let (mut steps, position) = run.steps();
+                caption = if is_skipping { shown } else { steps.caption(position) };
             }
             let caption = caption.unwrap_or_else(|| run.cursor.caption(read_until, conditions));
             let step = match held_subject {
-                None if by_steps => run.cursor.step(caption.focus.clone()),
+                None if by_steps => run.step(caption.focus.clone()),
                 Some(_) | None => Step::without_messages(caption.focus.clone()),
             };
             let episodes = run.cursor.episodes(MAX_EPISODES, conditions);

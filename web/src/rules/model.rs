@@ -6,6 +6,7 @@
 //! first caption and plays; `captions::playback` paces it.
 
 use quorumscope_core::rules::{Rule, RuleKind};
+use quorumscope_figure::pacing::Reading;
 use quorumscope_lab::check::property;
 use quorumscope_lab::scenario::{Fact, When};
 
@@ -13,7 +14,6 @@ use super::captions::Caption;
 use super::search::{Counterexample, SearchProgress, SearchReply, SearchRequest, witness_url};
 use crate::document::Document;
 use crate::model::{Effect, Laboratory};
-use crate::narration::steps::Reading;
 use crate::scene::motion::Micros;
 use crate::source::Request;
 

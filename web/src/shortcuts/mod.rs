@@ -77,6 +77,8 @@ fn resolve_in_challenge(name: &str, value: &str, model: &Model) -> Option<Action
 /// Resolves the commands that have a different meaning in a lesson.
 fn resolve_in_lesson(name: &str, value: &str, lesson: &LessonState) -> Option<LessonAction> {
     match name {
+        // During the run, these go from caption to caption.
+        "lead-on" | "lead-back" if lesson.phase == Phase::Running && !lesson.listing => None,
         "lead-on" => Some(LessonAction::Forward),
         "lead-back" => Some(LessonAction::Back),
         "play" if lesson.phase == Phase::AwaitingPrediction || lesson.listing => Some(LessonAction::Forward),

@@ -5,12 +5,13 @@
 //! are missing, the player requests them and remembers the cursor's destination until they arrive.
 
 use quorumscope_core::types::TimeDelta;
+use quorumscope_figure::pacing::{LONGEST_FRAME_MS, Reading};
 
 use crate::model::cursor::CursorLocation;
 use crate::model::selection::Views;
 use crate::model::speed::Speed;
 use crate::model::{Effect, Player};
-use crate::narration::steps::{Mode, Reading};
+use crate::narration::steps::Mode;
 use crate::scene::motion::Micros;
 
 /// The duration that is simulated initially, and ahead of the cursor.
@@ -25,8 +26,6 @@ pub(crate) const OPENING_LEAD_MS: f64 = 900.0;
 const PREFETCH_MS: f64 = 4_000.0;
 /// The minimum lead of the simulation over the cursor, so that the end of an idle period is known in advance.
 const MIN_LOOKAHEAD: Micros = Micros(600_000.0);
-/// The cap on a frame's duration. A longer gap means that the tab slept, and time must not jump.
-pub(crate) const LONGEST_FRAME_MS: f64 = 100.0;
 /// How long a past event stays visible, in milliseconds of real time.
 const LINGER_MS: f64 = 1_400.0;
 /// The limit of that duration in the run's time.
@@ -60,6 +59,8 @@ pub struct Playback {
     /// Whether playback waits at the narrator's steps.
     pub mode: Mode,
     pub(crate) reading: Reading,
+    /// The milliseconds since *Next* was pressed in which no further step was known.
+    pub(crate) idle_ms: f64,
     /// The name of a requested run that is not shown yet, and the time at which it will open.
     pub(crate) opening: Option<(String, Micros)>,
     /// The key moment at which the run opened. `None` if a link or an action specified the time.
@@ -78,6 +79,7 @@ impl Default for Playback {
             following: false,
             mode: Mode::Continuous,
             reading: Reading::default(),
+            idle_ms: 0.0,
             opening: None,
             key_moment: None,
             is_fast_forwarding: false,
@@ -188,6 +190,7 @@ impl Player {
     pub(crate) fn resume_playback(&mut self) {
         self.playback.playing = true;
         self.playback.reading.skip();
+        self.playback.idle_ms = 0.0;
         if self.playback.mode == Mode::Manual {
             self.playback.mode = Mode::Autoplay;
         }
@@ -305,14 +308,14 @@ impl Player {
     fn next_mark_position(&self, position: u64) -> Option<u64> {
         let cursor = &self.run().cursor;
         let next_mark = cursor.marks.marks.iter().find(|mark| mark.position > position)?;
-        Some(cursor.event_end(next_mark.position))
+        Some(cursor.timeline.event_end(next_mark.position))
     }
 
     /// The position right after the last mark's event that ends before the cursor.
     fn previous_mark_position(&self) -> Option<u64> {
         let cursor = &self.run().cursor;
         let earlier_marks = cursor.marks.marks.iter().rev().filter(|mark| mark.position < cursor.position);
-        earlier_marks.map(|mark| cursor.event_end(mark.position)).find(|target| *target < cursor.position)
+        earlier_marks.map(|mark| cursor.timeline.event_end(mark.position)).find(|target| *target < cursor.position)
     }
 
     /// Moves the cursor to its seek target once the records have arrived.

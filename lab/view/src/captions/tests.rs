@@ -37,14 +37,6 @@ impl NarratedRun {
         Self::new(&AuditedRun::new(&Scenario::from_toml(toml).expect("it is a scenario")))
     }
 
-    /// The first position from `position` on at which a cursor can stop.
-    fn event_end(&self, mut position: u64) -> u64 {
-        while self.timeline.record(position).is_some_and(|record| !record.body.begins_an_event()) {
-            position += 1;
-        }
-        position
-    }
-
     fn caption_at(&mut self, position: u64) -> Caption {
         let view = self.timeline.view_at(position);
         self.narrator.caption(position, view, Time(view.at.0.saturating_sub(READING_TIME.0)), self.conditions)
@@ -55,7 +47,7 @@ impl NarratedRun {
         let mut captions = Vec::new();
         let mut position = 0;
         while position < self.timeline.len() {
-            position = self.event_end(position + 1);
+            position = self.timeline.event_end(position + 1);
             captions.push(self.caption_at(position));
         }
         captions.dedup();
@@ -257,7 +249,7 @@ fn check_steps(run: &AuditedRun, narrated: &mut NarratedRun, coverage: &mut Cove
             assert!(rule.is_empty() || paper.rule(rule).is_some(), "{rule}");
         }
         let record = &run.records[step.position as usize];
-        let position = narrated.event_end(step.position + 1);
+        let position = narrated.timeline.event_end(step.position + 1);
         let caption = narrated.caption_at(position);
         let view = narrated.timeline.view_at(position);
 
@@ -316,7 +308,7 @@ fn check_marks(narrated: &mut NarratedRun, coverage: &mut Coverage) {
         // A node may enter the next view in the event in which it gives up on this one.
         let view_at_mark = narrated.timeline.view_at(mark.position);
         let term_at_mark = mark.node.map(|id| view_at_mark.nodes[&id].status.term.within_instance());
-        let position = narrated.event_end(mark.position);
+        let position = narrated.timeline.event_end(mark.position);
         let caption = narrated.caption_at(position);
         let view = narrated.timeline.view_at(position);
         // The narrator does not take a Byzantine node's word, unless the others have elected it.
@@ -381,7 +373,7 @@ fn check_transfers(run: &AuditedRun, narrated: &mut NarratedRun, coverage: &mut 
     for (record_position, record) in (0..).zip(&run.records) {
         let Body::Sent { to, message, .. } = &record.body else { continue };
         let Some(digest) = peer_message_display(message, Names::NONE).snapshot else { continue };
-        let position = narrated.event_end(record_position + 1);
+        let position = narrated.timeline.event_end(record_position + 1);
         let caption = narrated.caption_at(position);
         let view = narrated.timeline.view_at(position);
         // Two snapshots have the same digest if only no-ops lie between them, so the sender's comes last.
@@ -622,7 +614,7 @@ fn candidate_counts_in_its_own_configuration() {
 fn forgetting_keeps_the_captions_in_between() {
     let mut run = NarratedRun::from_toml(include_str!("../../../../scenarios/snapshot.toml"));
     let step = run.narrator.episodes.iter().find(|step| step.kind == Kind::SnapshotSent).expect("a transfer").position;
-    let position = run.event_end(step + 1);
+    let position = run.timeline.event_end(step + 1);
     let caption = run.caption_at(position);
 
     run.narrator.forget_from(position);

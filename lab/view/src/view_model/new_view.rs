@@ -15,6 +15,8 @@ pub struct NewViewTable {
     pub term: Term,
     /// The senders of the view-change messages.
     pub reporters: Vec<NodeId>,
+    /// The number of replicas. The reporters are a quorum of them.
+    pub replica_count: usize,
     /// The columns, in the order of their sequence numbers.
     pub columns: Vec<ReportColumn>,
 }
@@ -43,6 +45,8 @@ pub enum Report {
         label: String,
         /// The view in which the batch is prepared or proposed.
         term: Term,
+        /// The replicas whose signatures prove that the batch is prepared. A proposal has none.
+        signers: Vec<NodeId>,
     },
     /// A summary of a range.
     Matching {

@@ -310,7 +310,7 @@ fn check_table(table: &NewViewTable, primary: &NodeView, case: &str) {
             assert_eq!(*report != Report::Nothing, has_certificate, "{case}: {table:?}");
         }
         let batches = column.reports.iter().filter_map(|report| match report {
-            Report::Batch { label, term } => Some((term, label)),
+            Report::Batch { label, term, .. } => Some((term, label)),
             Report::Nothing | Report::Matching { .. } => None,
         });
         if let Some((_, latest)) = batches.max() {

@@ -19,6 +19,21 @@ test("playback pauses at a caption, resumes, and emits events", async ({ page, v
   expect((await events(page, "commit"))[0].index).toBe(1);
 });
 
+test("Back and Next move by the narrator's steps, and so does playback", async ({ page, visit }) => {
+  await visit('<quorum-scope id="figure" scenario="seed = 1" start="0" end="1s"></quorum-scope>');
+  const text = page.locator("#text");
+  for (const sentence of [/became candidate/, /voted for candidate/, /became leader/]) {
+    await expect(async () => {
+      await page.getByRole("button", { name: "Next" }).click();
+      await expect(text).toHaveText(sentence, { timeout: 500 });
+    }).toPass();
+  }
+  await page.getByRole("button", { name: "Back" }).click();
+  await expect(text).toHaveText(/voted for candidate/);
+  await page.getByRole("button", { name: "Play", exact: true }).click();
+  await expect(text).toHaveText(/became leader/, { timeout: 30_000 });
+});
+
 test("pause-at pauses exactly at an election, and loop restarts playback", async ({ page, visit }) => {
   await visit(figureWith('autoplay loop speed="200" start="0" end="580ms" pause-at="election"'));
   const [{ at }] = await events(page, "election");

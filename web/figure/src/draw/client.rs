@@ -76,7 +76,7 @@ pub(super) fn draw(
 }
 
 /// Draws each client's latest request above or beside it, and reserves the space in `occupancy`. A request that finds
-/// no space is left out.
+/// no space for its bubble has only its text, or is left out.
 pub(super) fn draw_requests(
     view: &View,
     layout: &Layout,
@@ -142,7 +142,15 @@ fn draw_bubble(
         Bounds { from: Point::new(0.0, layout.area.from.y), to: Point::new(size.width, size.height - reserved_bottom) };
     let corners = if layout.space.is_narrow() { [corner_beside, corner_above] } else { [corner_above, corner_beside] };
     let candidates = corners.map(|corner| Bounds::new(corner, width, height));
-    let bounds = candidates.into_iter().find(|bounds| occupancy.is_free(*bounds, picture))?;
+    let Some(bounds) = candidates.into_iter().find(|bounds| occupancy.is_free(*bounds, picture)) else {
+        // The request may be in no log yet, so its text takes any gap nearby.
+        let size = (request_font.width(&request), font_size * LINE_HEIGHT);
+        let surroundings = client_bounds.grown(width).intersection(picture);
+        let bounds = occupancy.find_nearest_space(middle, size, surroundings)?;
+        occupancy.boxes.push(bounds);
+        let baseline = Point::new(bounds.center().x, bounds.to.y - font_size * 0.3);
+        return Some(Shape::group(vec![Shape::text(baseline, request, request_font).label()]));
+    };
     occupancy.boxes.push(bounds);
 
     let paint = fill(BACKGROUND).stroke(SOFT, 1.4);

@@ -121,6 +121,8 @@ pub struct FrameOptions {
     /// Whether this frame is part of playback. If so, partition changes are animated; otherwise nodes are drawn at
     /// their final positions.
     pub playing: bool,
+    /// Whether the cluster panel shows the narrator's step: its arrows stay, and what its sentence does not name recedes.
+    pub by_steps: bool,
     /// A fixed time window for the lanes panel. If `None`, the window follows the rendered time and shows a cursor.
     pub window: Option<(Time, Time)>,
 }
@@ -135,6 +137,7 @@ impl Default for FrameOptions {
             selected: None,
             pace: Pace::Smooth,
             playing: false,
+            by_steps: false,
             window: None,
         }
     }
@@ -190,7 +193,7 @@ impl FrameOptions {
     #[must_use]
     pub fn layout(&self, view: &View, details: cluster::Details) -> Option<Layout> {
         let (_, size) = self.panel_sizes().find(|(panel, _)| matches!(panel, Panel::Cluster | Panel::Ring))?;
-        let stage = ring::stage(view, size, self.ring_details(view, details), false);
+        let stage = ring::stage(view, size, self.ring_details(view, details), false, None);
         Some(Layout::new(stage.ring, &stage.details.participants(view)))
     }
 

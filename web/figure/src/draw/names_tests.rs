@@ -389,7 +389,7 @@ fn named_nodes_are_legible_on_the_page() {
 
 /// The layout of a figure's ring.
 fn ring_layout(view: &View, size: Size) -> Layout {
-    Layout::new(ring::stage(view, size, Details::default(), false).ring, &Details::default().participants(view))
+    Layout::new(ring::stage(view, size, Details::default(), false, None).ring, &Details::default().participants(view))
 }
 
 /// The replicas have the numbers of the PBFT paper, which differ from those of their IDs.

@@ -2,6 +2,7 @@
 
 use quorumscope_core::types::NodeId;
 use quorumscope_view::View;
+use quorumscope_view::view_model::Focus;
 
 use super::cluster::{ClusterPicture, Details, Highlights};
 use super::stage::Stage;
@@ -11,6 +12,7 @@ use super::{FrameData, FrameOptions, logs};
 use crate::scene::geometry::Point;
 use crate::scene::layout::{Anchor, Layout, Participants, Size, Space};
 use crate::scene::ring::hue_in;
+use crate::scene::step::Step;
 use crate::scene::table;
 use crate::shape::colour::{MUTED, TERMS};
 use crate::shape::{Selection, Shape, fill, font};
@@ -31,19 +33,22 @@ pub(crate) struct RingInputs {
     /// The partition sides after the next link change, and the progress of the transition to them from 0 to 1. The
     /// transition ends at the time of the change.
     pub next_partition: Option<(Vec<Vec<NodeId>>, f64)>,
+    /// The narrator's step. It is empty during continuous playback.
+    pub step: Step,
     /// The message labels of the previous frame, if this one continues a playback.
     pub label_history: LabelHistory,
 }
 
-pub(super) fn stage(view: &View, size: Size, details: Details, weakened: bool) -> Stage {
+pub(super) fn stage(view: &View, size: Size, details: Details, weakened: bool, focus: Option<&Focus>) -> Stage {
     let space = Space { reserved: (2.0, LEGEND_HEIGHT), font_size: 11.5, ..size.into() };
-    Stage::new(view, space, details, weakened, None)
+    Stage::new(view, space, details, weakened, focus)
 }
 
 pub(super) fn draw(frame: &FrameData<'_>, size: Size, options: &FrameOptions) -> Vec<Shape> {
     let view = frame.view;
     let details = options.ring_details(view, frame.ring_inputs.details);
-    let Stage { ring, details, table } = stage(view, size, details, frame.ring_inputs.weakened);
+    let step = &frame.ring_inputs.step;
+    let Stage { ring, details, table } = stage(view, size, details, frame.ring_inputs.weakened, step.focus.as_ref());
     let participants = details.participants(frame.view);
     let mut layout = Layout::new(ring, &participants);
     if let Some((groups, share)) = &frame.ring_inputs.next_partition
@@ -62,14 +67,15 @@ pub(super) fn draw(frame: &FrameData<'_>, size: Size, options: &FrameOptions) ->
         losses: &frame.losses,
         fade_duration: frame.fade_duration,
         selection,
-        step: None,
+        step: Some(step),
     };
 
     let mut shapes = cluster.background(view, None);
     shapes.extend(cluster.timers(view, frame.time));
-    shapes.extend(cluster.messages(view, traffic, &[]));
-    shapes.extend(cluster.losses(traffic));
-    shapes.extend(cluster.nodes(&Highlights { selection, ..Highlights::default() }));
+    let losses = cluster.losses(traffic);
+    shapes.extend(cluster.messages(view, traffic, &losses));
+    shapes.extend(losses);
+    shapes.extend(cluster.nodes(&Highlights { selection, named: step.named_nodes(), ..Highlights::default() }));
     if details.legend || details.commits {
         shapes.extend(draw_legend(view, &cluster, ring.size));
     }

@@ -69,6 +69,10 @@ fn markup(shape: &Shape, theme: Theme) -> String {
     if matches!(theme, Theme::Auto | Theme::Page) && !classes.is_empty() {
         set_attribute("class", &classes.join(" "));
     }
+    // The page's style sheet has the same rule.
+    if shape.interaction.as_ref().is_some_and(|hooks| hooks.class.split(' ').any(|class| class == "receded")) {
+        set_attribute("opacity", ".45");
+    }
     for (name, value) in shape.interaction.iter().flat_map(|interaction| &interaction.attributes) {
         if *name == "data-node" {
             set_attribute(name, &escape(value));

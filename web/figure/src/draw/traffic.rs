@@ -222,6 +222,7 @@ impl ClusterPicture {
     }
 
     /// Draws a cross for each recently dropped message. The latest one is labelled with the reason if there is space.
+    /// Pass the result to [`Self::messages`] as part of its overlay.
     #[must_use]
     pub fn losses(&self, frame: TrafficFrame<'_>) -> Vec<Shape> {
         let marks = motion::loss_marks(frame.losses, &self.layout, &self.routes, frame.time, frame.fade_duration);

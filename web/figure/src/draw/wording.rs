@@ -44,8 +44,7 @@ pub(super) const OTHER_VOTE_SEAT: &str = "≠ voted for another";
 pub(super) const WHAT_WAS_PREPARED: &str = "What was prepared?";
 // Each of these has a long and a short form.
 pub(super) const REPORT_HEADINGS: [&str; 2] = [WHAT_WAS_PREPARED, "prepared?"];
-pub(super) const PROOF: [&str; 2] = ["signed by a quorum", "proof"];
-pub(super) const NO_PROOF: [&str; 2] = ["not prepared here", ""];
+pub(super) const NO_REPORT: [&str; 2] = ["no report", ""];
 pub(super) const UNTRUSTED: [&str; 2] = ["lies, so its count proves nothing", "lies"];
 
 pub(super) const TREE: &str = "Block tree";
@@ -194,6 +193,28 @@ pub(super) fn no_vote(term_word: &str, own_term: Term) -> String {
     format!("no vote in {}", term(term_word, own_term))
 }
 
+/// The proof that a report carries, from the longest form to the shortest.
+pub(super) fn proof(report: &Report, names: &Names) -> Vec<String> {
+    match report {
+        Report::Nothing => vec!["not prepared here".into(), String::new()],
+        Report::Matching { .. } => vec!["signed by a quorum".into(), "proof".into()],
+        Report::Batch { signers, .. } => {
+            let count = format!("{} signatures", signers.len());
+            vec![format!("signed by {}", names.list(signers)), format!("proof: {count}"), count, "proof".into()]
+        }
+    }
+}
+
+/// The reason why the reports miss no committed batch (PBFT paper, §4.5.1), from the longest form to the shortest.
+pub(super) fn overlap(NewViewTable { reporters, replica_count, .. }: &NewViewTable) -> [String; 3] {
+    let quorum = reporters.len();
+    [
+        format!("A commit needs {quorum} of {replica_count} prepared, so any {quorum} reports include a proof."),
+        format!("{quorum} prepare before a commit, so {quorum} of {replica_count} include one."),
+        String::new(),
+    ]
+}
+
 /// Introduces the proposal of a new view, from the longest form to the shortest.
 pub(super) fn conclusions(view: Term, relies_on_one_proof: bool) -> Vec<String> {
     let proposes = format!("{} proposes", term("view", view));
@@ -241,7 +262,7 @@ pub(super) fn report(column: &ReportColumn, report: &Report) -> String {
     let length = column.last.0 - column.first.0 + 1;
     match report {
         Report::Nothing => "none".into(),
-        Report::Batch { label, term } => {
+        Report::Batch { label, term, .. } => {
             let is_rival = |other: &Report| matches!(other, Report::Batch { label: rival, .. } if rival != label);
             let is_contested = column.reports.iter().any(is_rival);
             if is_contested { format!("{} {label}", short_term("view", *term)) } else { label.clone() }

@@ -324,7 +324,7 @@ impl Player {
             let is_about_to_arrive = cursor.time + Micros(1.0) >= Micros::from(arrival);
             return if is_about_to_arrive { Some(Moment::Before) } else { None };
         }
-        let rest_of_event = step.after..=cursor.event_end(step.after);
+        let rest_of_event = step.after..=cursor.timeline.event_end(step.after);
         if rest_of_event.contains(&cursor.position) { Some(Moment::After) } else { None }
     }
 

@@ -2,9 +2,10 @@
 //!
 //! The captions are its steps: playback travels from one to the next at the pace of a reader, and pauses at the last.
 
+use quorumscope_figure::pacing::Reading;
+
 use crate::model::cursor::CursorLocation;
 use crate::model::{Effect, Laboratory};
-use crate::narration::steps::Reading;
 use crate::rules::model::PinnedViolation;
 use crate::scene::motion::Micros;
 
@@ -69,10 +70,7 @@ impl Laboratory {
         if speed != self.player.run().scenario.speed() {
             return target.min(next_caption);
         }
-        self.search
-            .reading
-            .travel(now, CursorLocation::at(next_caption), speed, elapsed_ms)
-            .map_or(now, |location| location.time)
+        self.search.reading.travel(now, next_caption, speed, elapsed_ms).unwrap_or(now)
     }
 
     /// Runs after a frame moved the cursor from `previous_time`. Holds at a caption that it has reached, or pauses at

@@ -1,6 +1,6 @@
 //! Builds the table of a new view from the new-view message in the primary's hard state (§4.4).
 
-use quorumscope_core::protocols::pbft::{Assigned, HardState, NewView, ViewChange, VoteTarget};
+use quorumscope_core::protocols::pbft::{Assigned, HardState, NewView, Prepared, ViewChange};
 use quorumscope_core::types::{Sequence, Term};
 use quorumscope_lab::state::NodeView;
 
@@ -31,7 +31,8 @@ pub(crate) fn table(view: &View, primary: &NodeView) -> Option<NewViewTable> {
     }
 
     let reporters = new_view.view_changes.iter().map(|change| change.replica).collect();
-    Some(NewViewTable { term: primary.status.term, reporters, columns })
+    let replica_count = view.members_at(primary).voters.len();
+    Some(NewViewTable { term: primary.status.term, reporters, replica_count, columns })
 }
 
 /// The message that began the replica's view, during the first few batches of that view.
@@ -48,14 +49,14 @@ fn last_sequence(new_view: &NewView) -> Sequence {
     }
 }
 
-/// The subject of the prepared certificate that `change` has for `sequence`.
-fn prepared_at(change: &ViewChange, sequence: Sequence) -> Option<VoteTarget> {
+/// The prepared certificate that `change` has for `sequence`.
+fn prepared_at(change: &ViewChange, sequence: Sequence) -> Option<&Prepared> {
     let position = change.prepared.binary_search_by_key(&sequence, |prepared| prepared.subject.sequence).ok()?;
-    Some(change.prepared[position].subject)
+    Some(&change.prepared[position])
 }
 
 fn supports(change: &ViewChange, proposal: &Assigned) -> bool {
-    prepared_at(change, proposal.sequence).is_some_and(|prepared| prepared.hash == proposal.hash)
+    prepared_at(change, proposal.sequence).is_some_and(|prepared| prepared.subject.hash == proposal.hash)
 }
 
 /// The view-change messages of a new view.
@@ -90,7 +91,7 @@ impl Reports<'_> {
         for change in changes {
             let certificates = proposals.iter().filter_map(|proposal| prepared_at(change, proposal.sequence));
             let count = proposals.iter().filter(|proposal| supports(change, proposal)).count() as u64;
-            reports.push(match certificates.map(|prepared| prepared.view).max() {
+            reports.push(match certificates.map(|prepared| prepared.subject.view).max() {
                 Some(view) => Report::Matching { count, term: view.in_instance(self.instance) },
                 None => Report::Nothing,
             });
@@ -103,18 +104,22 @@ impl Reports<'_> {
     }
 
     fn single_column(&self, sequence: Sequence, proposal: Option<&Assigned>) -> ReportColumn {
-        let batch = |hash, view: Term| Report::Batch {
+        let batch = |hash, view: Term, signers| Report::Batch {
             label: batches::label(self.view, hash).unwrap_or_else(|| sequence.to_string()),
             term: view.in_instance(self.instance),
+            signers,
         };
         let mut reports = Vec::new();
         for change in &self.new_view.view_changes {
             reports.push(match prepared_at(change, sequence) {
-                Some(prepared) => batch(prepared.hash, prepared.view),
+                Some(Prepared { subject, certificate }) => {
+                    batch(subject.hash, subject.view, certificate.voters().collect())
+                }
                 None => Report::Nothing,
             });
         }
-        let proposal = proposal.map_or(Report::Nothing, |proposal| batch(proposal.hash, self.new_view.view));
+        let proposal =
+            proposal.map_or(Report::Nothing, |proposal| batch(proposal.hash, self.new_view.view, Vec::new()));
         ReportColumn { first: sequence, last: sequence, reports, proposal }
     }
 }

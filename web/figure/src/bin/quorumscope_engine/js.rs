@@ -56,13 +56,21 @@ impl Figure {
         self.inner.prepare_preview().map(to_millis)
     }
 
-    /// Returns the cursor position after `real_ms` milliseconds of playback from `at`.
-    pub fn advance(&mut self, at: f64, real_ms: f64) -> f64 {
-        to_millis(self.inner.advance(time_from_millis(at), real_ms))
+    /// Returns the cursor position after `real_ms` milliseconds of playback from `at`, continuous or `by_steps`.
+    pub fn advance(&mut self, at: f64, real_ms: f64, by_steps: bool) -> f64 {
+        let at = time_from_millis(at);
+        to_millis(if by_steps { self.inner.advance_by_steps(at, real_ms) } else { self.inner.advance(at, real_ms) })
+    }
+
+    /// Returns the time of the narrator's step after `at`, or before it if `direction` is negative.
+    pub fn step(&mut self, at: f64, direction: i32) -> Option<f64> {
+        let at = time_from_millis(at);
+        let step = if direction < 0 { self.inner.previous_step(at) } else { self.inner.next_step(at) };
+        step.map(to_millis)
     }
 
     /// Renders the frame at `at` as SVG. `options` is
-    /// `{width, height, panels, theme, selected, still, playing, from, to}`, all optional.
+    /// `{width, height, panels, theme, selected, still, playing, bySteps, from, to}`, all optional.
     pub fn frame(&mut self, at: f64, options: &JsValue) -> Result<String, ThrownError> {
         Ok(self.inner.frame(time_from_millis(at), &read_frame_options(options)?))
     }
@@ -114,8 +122,8 @@ impl Figure {
     }
 
     /// Returns the narrator's caption at `at`, or an empty string if nothing has happened yet.
-    pub fn narration(&mut self, at: f64) -> String {
-        self.inner.narration(time_from_millis(at))
+    pub fn narration(&mut self, at: f64, by_steps: bool) -> String {
+        self.inner.narration(time_from_millis(at), by_steps)
     }
 
     /// Returns the events after `from` and up to `to`, as `[{type, at, text, node?, term?, index?, property?}]`.
@@ -280,6 +288,7 @@ fn read_frame_options(options: &JsValue) -> Result<FrameOptions, Error> {
         selected: text_option("selected").and_then(|name| name.strip_prefix('n')?.parse().ok().map(NodeId)),
         pace: if get_field(options, "still").is_truthy() { Pace::Steps } else { Pace::Smooth },
         playing: get_field(options, "playing").is_truthy(),
+        by_steps: get_field(options, "bySteps").is_truthy(),
         window: number_option("from").map(time_from_millis).zip(number_option("to").map(time_from_millis)),
     })
 }

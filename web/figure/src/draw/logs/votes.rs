@@ -171,8 +171,7 @@ pub(super) fn draw_reports(view: &View, sheet: &Sheet) -> Option<Shape> {
     let proposal_height = height.min(leading(em) + 1.0);
     let proposal_y = sheet.bottom() + 3.0 + proposal_height / 2.0;
     let remark_left = left + pitch * columns.len() as f64;
-    let remark = |y: f64, texts: &[&str], font| {
-        let texts = texts.iter().map(|text| String::from(*text));
+    let remark = |y: f64, texts: Vec<String>, font| {
         label(Point::new(remark_left, y), first_fit(texts, font, sheet.end() - remark_left), font)
     };
     let cell = |center: Point, height: f64, text: String, term: Option<Term>, stage| {
@@ -187,7 +186,14 @@ pub(super) fn draw_reports(view: &View, sheet: &Sheet) -> Option<Shape> {
     };
 
     let heading_font = sheet.font(FOREGROUND).bold();
-    let mut shapes = vec![remark(sheet.header_middle(), &wording::REPORT_HEADINGS, heading_font)];
+    let mut shapes =
+        vec![remark(sheet.header_middle(), wording::REPORT_HEADINGS.map(String::from).into(), heading_font)];
+    for (row_index, row) in sheet.table.rows.iter().enumerate() {
+        if !table.reporters.contains(&row.node) {
+            let texts = wording::NO_REPORT.map(String::from).into();
+            shapes.push(remark(sheet.row_middle(row_index), texts, sheet.font(MUTED)));
+        }
+    }
     for (index, column) in columns.iter().enumerate() {
         let x = left + pitch * (index as f64 + 0.5);
         let heading_position = Point::new(x - sheet.gap() / 2.0, sheet.header_middle());
@@ -198,9 +204,8 @@ pub(super) fn draw_reports(view: &View, sheet: &Sheet) -> Option<Shape> {
             let text = wording::report(column, report);
             shapes.push(cell(Point::new(x, y), height, text, term_of(report), EntryStage::Prepared));
             if index + 1 == columns.len() {
-                let has_proof = *report != Report::Nothing;
-                let (texts, colour) = if has_proof { (wording::PROOF, GOOD) } else { (wording::NO_PROOF, MUTED) };
-                shapes.push(remark(y, &texts, sheet.font(colour)));
+                let colour = if *report == Report::Nothing { MUTED } else { GOOD };
+                shapes.push(remark(y, wording::proof(report, &view.names), sheet.font(colour)));
             }
         }
         let text = wording::proposal(column);
@@ -214,6 +219,11 @@ pub(super) fn draw_reports(view: &View, sheet: &Sheet) -> Option<Shape> {
     let conclusions = wording::conclusions(table.term, columns.iter().any(is_kept_without_all_reports));
     let conclusion = first_fit(conclusions, conclusion_font, left - VOTE_GAP_EM * em - MARGIN);
     shapes.push(label(Point::new(left - VOTE_GAP_EM * em, proposal_y), conclusion, conclusion_font));
+    if sheet.legend_lines > 1 && !sheet.options.weakened {
+        let font = sheet.font(SOFT).anchor(Anchor::End);
+        let text = first_fit(wording::overlap(table), font, sheet.end() - MARGIN);
+        shapes.push(label(Point::new(sheet.end(), proposal_y + leading(em) + 1.0), text, font));
+    }
     Some(described(Shape::group(shapes), wording::describe_new_view(table, &view.names)).test("new-view"))
 }
 
