@@ -427,3 +427,21 @@ fn granted_vote_is_in_flight_before_it_counts() {
     let first = |wanted: Seat| seats.iter().position(|seat| *seat == wanted).expect("the election has such a seat");
     assert!(first(Seat::Empty) < first(Seat::InFlight) && first(Seat::InFlight) < first(Seat::Vote));
 }
+
+#[test]
+fn stuck_batch_has_the_tally_although_most_replicas_have_finished_an_older_one() {
+    let text = "protocol = 'pbft'\nnodes = 4\nuntil = '1s'\n[[client]]\noperations = 20\nthink = '100ms'\n\
+        [[step]]\nat = '250ms'\npartition = [['n1'], ['n2', 'n3', 'n4']]";
+    let mut run = quorumscope_lab::scenario::Run::new(&Scenario::from_toml(text).unwrap()).unwrap();
+    run.run_to_end();
+    let mut view = View::default();
+    for record in run.take_records() {
+        view.fold(&record);
+        let Some(own) = tally(&view, NodeId(1), None, false) else { continue };
+        if !view.cut.is_empty() && view.messages.is_empty() && !matches!(own.standing, Standing::Reached(_)) {
+            let Some(super::Votes::Tallies(columns)) = super::votes(&view, None, false) else { panic!("no tally") };
+            return assert_eq!(columns.topic, own.topic);
+        }
+    }
+    panic!("the primary has no open batch");
+}

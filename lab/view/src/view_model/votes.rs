@@ -106,12 +106,17 @@ fn current_votes(view: &View, is_weakened: bool) -> Option<Votes> {
         }
     }
 
+    let batch_of = |tally: &Tally| if let Topic::Batch(sequence) = tally.topic { Some(sequence) } else { None };
+    let finished = current.iter().filter(|(_, tally)| matches!(tally.standing, Standing::Reached(_)));
+    let newest_finished = finished.filter_map(|(_, tally)| batch_of(tally)).max();
     let importance = |(id, own): &&(NodeId, Tally)| {
         let detail = view.nodes.get(id).and_then(|node| node.status.detail.as_deref());
         let fetches_state = detail.and_then(Detail::transfer).is_some() || view.recently_fetched_state(*id).is_some();
         let count = current.iter().filter(|(_, other)| other.topic == own.topic).count();
         let is_open = !matches!(own.standing, Standing::Reached(_));
-        (own.standing == Standing::Conflict, fetches_state, count, is_open, own.term)
+        // Otherwise the previous batch's "committed" would stand beside one that is stuck.
+        let is_newer_batch = is_open && newest_finished.is_some() && batch_of(own) > newest_finished;
+        (own.standing == Standing::Conflict, fetches_state, is_newer_batch, count, is_open, own.term)
     };
     let (first, topic) = match current.iter().max_by_key(importance) {
         Some((id, tally)) => (*id, tally.topic),
