@@ -13,6 +13,7 @@ use quorumscope_core::rules::Rule;
 use quorumscope_core::types::{NodeId, RecordId, Time};
 use quorumscope_lab::scenario::{ProtocolName, is_kind, parse_duration, unknown};
 use quorumscope_lab::state::Content;
+use quorumscope_view::View;
 use quorumscope_view::causes::{self, Explanation, premises};
 use quorumscope_view::event_list;
 use serde_json::json;
@@ -100,16 +101,17 @@ impl ShowOptions {
         format!("nothing to show: {file} covers {first} to {last} ms; its message kinds: {kinds}")
     }
 
-    /// Formats the records that match the filters, in the given order.
+    /// Formats the records that match the filters, in the given order. `view` has the names and the time of day.
     pub fn format_records(
         &self,
         order: &[RecordId],
         records: &BTreeMap<RecordId, Record>,
         protocol: ProtocolName,
         rules_off: &[Rule],
-        names: &Names,
+        view: &View,
         nodes: &[NodeId],
     ) -> String {
+        let names = &view.names;
         let lookup = |id: RecordId| records.get(&id);
         let mut text = String::new();
         let is_in_range = |record: &&Record| {
@@ -136,12 +138,17 @@ impl ShowOptions {
             let shown = if has_full_stop { sentence.strip_suffix('.').unwrap_or(&sentence) } else { &sentence };
 
             let at_ms = report::millis(record.at);
-            let mut lines = format!("{at_ms:>12.3} ms  {shown}\n");
+            let time_of_day = view.time_of_day(record.at);
+            let prefix = time_of_day.as_ref().map(|time| format!("{time} UTC")).unwrap_or_default();
+            let mut lines = format!("{prefix}{at_ms:>12.3} ms  {shown}\n");
             let node = record.node.map(|node| node.to_string());
             let mut event = json!({ "at_ms": at_ms, "node": node, "text": sentence });
+            if let Some(start) = view.start_unix_us {
+                event["unix_us"] = start.saturating_add(record.at.0).into();
+            }
             if !reasons.is_empty() {
                 // Writing to a string cannot fail.
-                let _ = writeln!(lines, "{:17}{reasons}", "");
+                let _ = writeln!(lines, "{:1$}{reasons}", "", prefix.len() + 17);
                 event["reasons"] = reasons.into();
             }
             text += &self.format.render(Output::new(event, lines));

@@ -93,7 +93,7 @@ fn show_trace(arguments: &ShowOptions) -> Result<ExitCode, Failure> {
     let mut order = Vec::new();
     let mut view = View::default();
     let summary = read_trace(&arguments.file, |record| {
-        if matches!(record.body, Body::Began(_) | Body::Roster(_)) {
+        if matches!(record.body, Body::Began(_) | Body::Roster(_) | Body::SegmentBegan { .. }) {
             view.fold(&record);
         }
         order.push(record.id);
@@ -103,7 +103,7 @@ fn show_trace(arguments: &ShowOptions) -> Result<ExitCode, Failure> {
     let nodes = arguments.resolve_nodes(&records, &view.names)?;
     let scenario = summary.header.scenario.as_deref().and_then(|toml| Scenario::from_toml(toml).ok());
     let rules_off = scenario.map(|scenario| scenario.rules_off).unwrap_or_default();
-    let lines = arguments.format_records(&order, &records, protocol, &rules_off, &view.names, &nodes);
+    let lines = arguments.format_records(&order, &records, protocol, &rules_off, &view, &nodes);
     if lines.is_empty() {
         eprintln!("quorumscope: {}", arguments.explain_empty(&records));
     }

@@ -13,8 +13,8 @@
 //! - A message is in flight from `Departed` until `Delivered` or `Dropped`. Before `Departed`, its sender holds it
 //!   until a write is durable.
 //!
-//! See `request` for the clients' operations and results, `command` for operator commands, and `any` for the enums that
-//! wrap each protocol's types.
+//! See `request` for the clients' operations and results, `command` for operator commands, `any` for the enums that
+//! wrap each protocol's types, and `segments` for the parts of a live stream that are kept.
 
 use std::sync::Arc;
 
@@ -35,12 +35,14 @@ mod any;
 mod command;
 mod names;
 mod request;
+mod segments;
 mod status;
 
 pub use any::{AnyHard, AnyMessage, Detail, Recordable};
 pub use command::{Addressing, Command, CommandOf, Direction, Ids, Translate};
 pub use names::{MAX_NAME_CHARS, NameError, Names, Zone};
 pub use request::{ClientOperation, OperationResult, RequestError};
+pub use segments::{Importance, Segment, Segments};
 pub use status::{StatusChange, StatusTracker};
 
 pub use crate::protocol::{Progress, Role, Timer, TimerKind, TransferProgress};
@@ -63,6 +65,21 @@ pub struct Record {
     /// If this record began a step of its node, the paper's rules that the node evaluated in it, in order.
     #[serde(default)]
     pub evaluations: Vec<Evaluation>,
+}
+
+impl Record {
+    /// Whether this record only repeats a lasting condition for a reader that starts late. Its cause is then an earlier
+    /// record.
+    #[must_use]
+    pub fn is_restatement(&self) -> bool {
+        match self.body {
+            Body::LinksCut { .. } | Body::Paused | Body::ClockChanged { .. } | Body::Reporting(_) => {
+                self.cause.is_some()
+            }
+            Body::Crashed { .. } => self.cause.is_some() && self.id.origin == crate::wire::RELAY,
+            _ => false,
+        }
+    }
 }
 
 /// Omits empty `evaluations` from human-readable formats. The wire format cannot omit a field.
@@ -345,6 +362,25 @@ pub enum Body {
     },
     /// The browser tabs of a live cluster have changed. Replaces the previous roster.
     Roster(Roster),
+    /// A segment of a live stream begins. Each node restates its state next, so a reader can start here.
+    SegmentBegan {
+        /// The relay's wall clock at global time `at`, in microseconds since the Unix epoch.
+        unix_us: u64,
+    },
+    /// The relay has noticed a change in how the node's records arrive. This says nothing about the node's own health.
+    Reporting(Reporting),
+}
+
+/// How the records of a live node reach the relay.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Reporting {
+    /// Without a noticeable delay.
+    #[default]
+    Punctual,
+    /// The node has taken at least this long to respond to the relay, by the relay's clock.
+    Late(TimeDelta),
+    /// The node has no connection to the relay.
+    Disconnected,
 }
 
 /// The nodes and clients of a live cluster that run in browser tabs.
@@ -383,6 +419,8 @@ impl Body {
             | Self::SnapshotRequested
             | Self::BackupBegan { .. }
             | Self::Roster(_)
+            | Self::SegmentBegan { .. }
+            | Self::Reporting(_)
             | Self::Ended => true,
             Self::AppliedThrough { .. }
             | Self::ReplyReceived { .. }
@@ -521,6 +559,8 @@ pub enum DropReason {
     SenderCrashed,
     /// A user dropped the message.
     Manual,
+    /// The sender has no connection to the receiver, which may or may not be running.
+    NoConnection,
 }
 
 /// The outcome of a request, as the client sees it.

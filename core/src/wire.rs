@@ -9,11 +9,13 @@
 //! 1. The connecting side sends [`Frame::Hello`]. The relay responds with [`Frame::Welcome`], followed by
 //!    [`Frame::Cluster`] as soon as the cluster is known. Otherwise it sends [`Frame::Problem`] and closes the
 //!    connection.
-//! 2. Observers and controllers then receive [`Frame::Records`], at most 20 times per second. The stream starts with
-//!    `Began` and the state of all nodes. If records are dropped, the stream contains a `Gap` and restarts with the
-//!    state of all nodes. Records arrive in causal order, and `at` decreases only if the machines' clocks differ by a
-//!    second or more.
-//! 3. A controller may send [`Frame::Command`] and receives one [`Frame::Done`] for each.
+//! 2. Observers and controllers then receive the records as [`Frame::Block`]s. The stream starts with `Began`, at a
+//!    recent segment. Wherever records are left out, it has a `Gap` and continues with a segment. Records arrive in
+//!    causal order, and `at` does not decrease.
+//! 3. If the link has spare capacity, the relay fills a `Gap` with the records that it still has.
+//! 4. A controller may send [`Frame::Command`] and receives one [`Frame::Done`] for each.
+//!
+//! The relay paces a viewer by the pongs to its WebSocket pings.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -27,11 +29,11 @@ use crate::client::request::Bundle;
 use crate::entry::Proposal;
 use crate::protocol::ReadRequest;
 use crate::record::{Command, DropReason, Endpoint, Record};
-use crate::types::{ClientId, NodeId, RecordId, Time};
+use crate::types::{ClientId, NodeId, RecordId, Time, TimeDelta};
 
 /// The wire format version, sent as the first byte of every frame. Increment it when a wire type gains a variant or a
 /// field.
-pub const VERSION: u8 = 16;
+pub const VERSION: u8 = 17;
 
 /// The largest frame that a receiver accepts. It fits the state of a node with a full log.
 pub const MAX_FRAME_BYTES: usize = 4 << 20;
@@ -61,15 +63,12 @@ pub const MAX_EXPANSION: usize = 160;
 /// The origin of the relay's own records, such as gaps.
 pub const RELAY: NodeId = NodeId(u32::MAX);
 
-/// The maximum number of batches per second that the relay sends to one observer.
-pub const BATCHES_PER_SECOND: u32 = 20;
-
 /// One WebSocket message.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Frame {
     /// A request to join a room. The first frame of every connection.
     Hello(Hello),
-    /// The relay admits the connection with this role.
+    /// The relay admits the connection with this role. A controller with an observer's token becomes an observer.
     Welcome(Role),
     /// The description of the room's cluster. The host sends it to the relay, which forwards it to all connections. A
     /// node with direct peer connections sends its own, for a room that has no other.
@@ -87,10 +86,9 @@ pub enum Frame {
         /// The reason for the loss.
         reason: DropReason,
     },
-    /// A batch of records. Nodes and the host send these to the relay, which forwards them to observers.
+    /// A batch of records, from a node or the host to the relay.
     Records(Records),
-    /// Requests the full state of the receiver's nodes as records, up to a batch that echoes `round`. An observer
-    /// sends this to the relay with round 0 to restart its stream.
+    /// Requests the state of the receiver's nodes as records, starting with a batch that echoes `round`.
     Resync {
         /// The id of this request.
         round: u64,
@@ -125,6 +123,38 @@ pub enum Frame {
     Read(ClientRead),
     /// A client's request to a Byzantine replica.
     Signed(SignedRequest),
+    /// Replaces `Hello` if a viewer has been connected before.
+    Rejoin {
+        /// The request to join.
+        hello: Hello,
+        /// The last [`BlockPiece::next_position`] of the present that the viewer has received.
+        position: u64,
+    },
+    /// Records for a viewer.
+    Block(BlockPiece),
+    /// The blocks that replace this `Gap` record are complete.
+    Filled(RecordId),
+    /// How far a viewer's present is behind the relay's clock. It is sent each second, and so is also a keep-alive.
+    Lag(TimeDelta),
+    /// From the relay to the members of a room whose nodes connect directly. The receiver sends a `ProbeReply` behind
+    /// the records that it has queued.
+    Probe {
+        /// The relay's time.
+        sent: Time,
+        /// The bytes of all frames that the relay has received on this connection after the hello.
+        received_bytes: u64,
+        /// Whether the latest reply took much longer than the fastest one.
+        is_delayed: bool,
+    },
+    /// The response to a `Probe`.
+    ProbeReply {
+        /// The probe's `sent`.
+        sent: Time,
+        /// The sender's estimate of the cluster's time. It has published all its earlier records.
+        at: Time,
+        /// The peers to which the sender has messages, but no connection.
+        unconnected: Vec<NodeId>,
+    },
 }
 
 /// The links that a partition of `nodes` into `groups` cuts. The nodes that no group lists form one more group.
@@ -272,11 +302,11 @@ pub struct SignedRequest {
     pub bundle: Arc<Bundle>,
 }
 
-/// A batch of records, in causal order. The list must be the last field, so that a relay can concatenate encoded
-/// records.
+/// A batch of records, in causal order. The list must be the last field, so that [`RecordBatch`] can concatenate
+/// encoded records.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Records {
-    /// The [`Frame::Resync`] round that this batch completes, if any.
+    /// The [`Frame::Resync`] round whose response begins with this batch, if any.
     pub round: Option<u64>,
     /// The time at which the batch was created, by the sender's estimate of the cluster's time.
     pub at: Time,
@@ -314,8 +344,8 @@ pub enum ErrorCode {
     NotAdmitted,
     /// The node belongs to a different cluster than the room.
     WrongCluster,
-    /// The room already has a node with this id, or already has a host.
-    Taken,
+    /// A newer connection has joined as the same node, or as the host.
+    Replaced,
     /// The relay or the room has reached its connection limit.
     Full,
     /// This role may not send this frame.
@@ -394,5 +424,9 @@ impl WireError {
     }
 }
 
+mod block;
 mod codec;
+mod window;
+pub use block::{BlockPiece, BlockReader, BlockWriter};
 pub use codec::{RecordBatch, decode_message, encode_message};
+pub use window::Window;

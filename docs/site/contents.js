@@ -61,6 +61,7 @@ const sections = {
     "keep-state-on-disk",
     "operate-an-application",
     "operating",
+    "watch-native-nodes",
     "verifying",
     "monitoring",
     "tabs",

@@ -94,11 +94,13 @@ async fn view(url: String) -> Option<()> {
     let (mut socket, _) = tokio_tungstenite::connect_async(url).await.ok()?;
     let hello = Hello { role: wire::Role::Observer, room: ROOM.into(), token: TOKEN.into(), cluster: None };
     socket.send(Message::Binary(Frame::Hello(hello).encode())).await.ok()?;
+    let mut reader = wire::BlockReader::default();
     loop {
-        if let Ok(Frame::Records(batch)) = Frame::decode(&socket.next().await?.ok()?.into_data()) {
-            let gaps = batch.records.iter().filter(|record| matches!(record.body, Body::Gap { .. }));
+        if let Ok(Frame::Block(piece)) = Frame::decode(&socket.next().await?.ok()?.into_data()) {
+            let records = reader.read(&piece).ok()?;
+            let gaps = records.iter().filter(|record| matches!(record.body, Body::Gap { .. }));
             VIEWED_GAPS.fetch_add(gaps.count() as u64, Relaxed);
-            VIEWED_RECORDS.fetch_add(batch.records.len() as u64, Relaxed);
+            VIEWED_RECORDS.fetch_add(records.len() as u64, Relaxed);
         }
     }
 }

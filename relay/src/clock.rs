@@ -8,7 +8,7 @@ use std::time::{Instant, SystemTime};
 
 use quorumscope_core::types::{Time, TimeDelta};
 
-/// A record that claims to be older than this on arrival is assumed to come from a wrong clock.
+/// A record that claims to be older than this when it enters the stream is assumed to come from a wrong clock.
 const MAX_RECORD_AGE: TimeDelta = TimeDelta::from_secs(10);
 
 /// The time since a cluster's epoch, on the relay's machine.
@@ -22,6 +22,10 @@ pub(crate) struct RoomClock {
 impl RoomClock {
     pub(crate) fn since_epoch(epoch_unix_us: u64) -> Self {
         Self { epoch_unix_us, start_instant: Instant::now(), start_time: wall_time_since_epoch(epoch_unix_us) }
+    }
+
+    pub(crate) fn epoch_unix_us(&self) -> u64 {
+        self.epoch_unix_us
     }
 
     /// The later of two readings: the wall clock may be set back, and `Instant` may stop while the machine is

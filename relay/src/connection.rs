@@ -1,28 +1,38 @@
 //! Handles one WebSocket connection to a room.
 //!
 //! The peer must send a hello within a few seconds. After that, two loops run concurrently: one validates incoming
-//! frames and passes them to the room, and the other writes queued frames and up to 20 record batches per second. If
-//! the relay closes the connection, the last frame gives the reason.
+//! frames and passes them to the room, and the other writes. If the relay closes the connection, the last frame gives
+//! the reason.
+//!
+//! Socket buffers and proxies would hold many seconds of a slow viewer's stream. So the relay sends a viewer only a
+//! [`Window`] of bytes beyond its last pong, and chooses what comes next as late as possible.
 
-use std::ops::ControlFlow;
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use axum::extract::ws::{CloseFrame, Message, WebSocket, close_code};
-use bytes::Bytes;
+use bytes::{Buf as _, Bytes};
 use futures_util::stream::{SplitSink, SplitStream};
 use futures_util::{SinkExt as _, StreamExt as _};
-use quorumscope_core::wire::{BATCHES_PER_SECOND, ErrorCode, Frame, Hello, Problem, Role};
+use quorumscope_core::types::TimeDelta;
+use quorumscope_core::wire::{ErrorCode, Frame, Hello, Problem, Role, Window};
 use tokio::sync::{mpsc, watch};
-use tokio::time::{MissedTickBehavior, interval, interval_at, timeout};
+use tokio::time::{MissedTickBehavior, interval_at, timeout};
 
+use crate::admission::Permit;
 use crate::limits::{
-    CLOSE_TIMEOUT, HELLO_TIMEOUT, IDLE_TIMEOUT, MAX_HELLO_BYTES, OBSERVER_TIMEOUT, PING_INTERVAL, QUEUE_FRAMES,
-    WRITE_TIMEOUT, frame_rate_limiter, max_frame_bytes,
+    CLOSE_TIMEOUT, HELLO_TIMEOUT, IDLE_TIMEOUT, MAX_HELLO_BYTES, PING_INTERVAL, QUEUE_FRAMES, frame_rate_limiter,
+    max_frame_bytes,
 };
 use crate::room::{Peer, Room, Rooms};
-use crate::stream::Cursor;
+use crate::socket::ReadBudget;
+use crate::viewer::Viewer;
+
+/// The time for which a viewer's bytes may queue in the network.
+const VIEWER_QUEUE_DELAY: Duration = Duration::from_millis(300);
+
+/// The time between two [`Frame::Lag`]s.
+const LAG_INTERVAL: Duration = Duration::from_secs(1);
 
 type Sink = SplitSink<WebSocket, Message>;
 type Source = SplitStream<WebSocket>;
@@ -32,12 +42,20 @@ type CloseReason = Option<Problem>;
 
 static NEXT_CONNECTION_ID: AtomicU64 = AtomicU64::new(1);
 
-/// Serves a connection until it ends. `may_be_node` is true on the endpoint for nodes and hosts, the only one that
-/// accepts large frames.
-pub(crate) async fn serve(socket: WebSocket, rooms: Rooms, may_be_node: bool, mut stop: watch::Receiver<bool>) {
+/// What a connection needs in order to authenticate.
+pub(crate) struct Entrance {
+    pub(crate) rooms: Rooms,
+    pub(crate) permit: Permit,
+    pub(crate) read_budget: ReadBudget,
+    /// Whether this is the endpoint for nodes and hosts, the only one that accepts large frames.
+    pub(crate) may_be_node: bool,
+}
+
+/// Serves a connection until it ends.
+pub(crate) async fn serve(socket: WebSocket, mut entrance: Entrance, mut stop: watch::Receiver<bool>) {
     let (mut sink, mut source) = socket.split();
     let close_reason = tokio::select! {
-        close_reason = run_session(&mut sink, &mut source, &rooms, may_be_node) => close_reason,
+        close_reason = run_session(&mut sink, &mut source, &mut entrance) => close_reason,
         _ = stop.wait_for(|stop| *stop) => Some(ErrorCode::ShuttingDown.with_message("the relay is stopping")),
     };
     // Do not wait long for the peer to read the last frame.
@@ -63,11 +81,14 @@ async fn send_close(sink: &mut Sink, close_reason: CloseReason) {
     let _ = sink.send(Message::Close(Some(close))).await;
 }
 
-async fn run_session(sink: &mut Sink, source: &mut Source, rooms: &Rooms, may_be_node: bool) -> CloseReason {
-    let (hello, room) = match authenticate(source, rooms, may_be_node).await {
-        Ok(hello_and_room) => hello_and_room,
-        Err(close_reason) => return close_reason,
+async fn run_session(sink: &mut Sink, source: &mut Source, entrance: &mut Entrance) -> CloseReason {
+    let handshake = authenticate(source, &entrance.rooms, entrance.may_be_node);
+    let (hello, position, room) = match entrance.permit.authenticate(handshake).await {
+        Some(Ok(admitted)) => admitted,
+        Some(Err(close_reason)) => return close_reason,
+        None => return Some(ErrorCode::Full.with_message("the relay has reached its connection limit")),
     };
+    entrance.read_budget.set(ReadBudget::UNLIMITED);
     let (queue, outgoing_frames) = mpsc::channel(QUEUE_FRAMES);
     let (close, close_receiver) = watch::channel(None);
     let peer = Peer { id: NEXT_CONNECTION_ID.fetch_add(1, Ordering::Relaxed), queue, close };
@@ -77,11 +98,22 @@ async fn run_session(sink: &mut Sink, source: &mut Source, rooms: &Rooms, may_be
     }
 
     let membership = RoomGuard { room, role: hello.role, connection_id };
-    let cursor = Mutex::new(Cursor::New);
+    let (pong_sender, pongs) = watch::channel(Bytes::new());
+    let writing = async {
+        match hello.role {
+            Role::Node(_) | Role::Host => write_to_publisher(sink, outgoing_frames).await,
+            Role::Observer | Role::Controller => {
+                write_to_viewer(sink, room, Viewer::resuming(position), outgoing_frames, pongs).await
+            }
+        }
+    };
     tokio::select! {
-        close_reason = read_loop(source, &membership, &cursor) => close_reason,
-        close_reason = write_loop(sink, &membership, &cursor, outgoing_frames) => close_reason,
+        // A connection that the room has closed must not reach it again.
+        biased;
         close_reason = close_requested(close_receiver) => close_reason,
+        // A write fails if the peer has left, or has accepted nothing for the socket's timeout.
+        _ = writing => None,
+        close_reason = read_loop(source, &membership, &pong_sender) => close_reason,
     }
 }
 
@@ -105,32 +137,26 @@ async fn close_requested(mut close_receiver: watch::Receiver<CloseReason>) -> Cl
     }
 }
 
-/// Waits for the hello frame and authenticates it.
+/// Waits for the hello frame and authenticates it. Also returns the position at which a viewer resumes.
 async fn authenticate<'a>(
     source: &mut Source,
     rooms: &'a Rooms,
     may_be_node: bool,
-) -> Result<(Hello, &'a Room), CloseReason> {
-    let bytes = match timeout(HELLO_TIMEOUT, next_frame(source)).await {
-        Ok(ControlFlow::Continue(Some(bytes))) => bytes,
-        Ok(ControlFlow::Continue(None)) | Err(_) => return Err(Some(hello_expected())),
-        Ok(ControlFlow::Break(close_reason)) => return Err(close_reason),
-    };
-    let hello = match Frame::decode_within(&bytes, MAX_HELLO_BYTES) {
-        Ok(Frame::Hello(hello)) => hello,
+) -> Result<(Hello, Option<u64>, &'a Room), CloseReason> {
+    let Ok(message) = timeout(HELLO_TIMEOUT, next_message(source)).await else { return Err(Some(hello_expected())) };
+    let Message::Binary(bytes) = message? else { return Err(Some(hello_expected())) };
+    let (hello, position) = match Frame::decode_within(&bytes, MAX_HELLO_BYTES) {
+        Ok(Frame::Hello(hello)) => (hello, None),
+        Ok(Frame::Rejoin { hello, position }) => (hello, Some(position)),
         Ok(_) => return Err(Some(hello_expected())),
         Err(error) => return Err(Some(error.code().with_message(error.to_string()))),
     };
 
-    let is_role_allowed = match hello.role {
-        Role::Node(_) | Role::Host => may_be_node,
-        Role::Observer | Role::Controller => true,
-    };
     if let Some(room) = rooms.get(&hello.room)
-        && is_role_allowed
-        && room.accepts_token(&hello)
+        && let Some(role) = room.granted_role(&hello)
+        && (may_be_node || matches!(role, Role::Observer | Role::Controller))
     {
-        return Ok((hello, room));
+        return Ok((Hello { role, ..hello }, position, room));
     }
     // An unknown room and a wrong token produce the same error, so that clients cannot enumerate rooms.
     let text = "the token is wrong, or is from an earlier start of serve; open the link that serve printed";
@@ -141,46 +167,42 @@ fn hello_expected() -> Problem {
     ErrorCode::HelloExpected.with_message("the first frame must be a hello and must arrive within 5 seconds")
 }
 
-/// Returns the next binary message, or `None` for a ping or pong.
-async fn next_frame(source: &mut Source) -> ControlFlow<CloseReason, Option<Bytes>> {
+/// Returns the next binary message, ping or pong.
+async fn next_message(source: &mut Source) -> Result<Message, CloseReason> {
     match source.next().await {
-        Some(Ok(Message::Binary(bytes))) => ControlFlow::Continue(Some(bytes)),
-        Some(Ok(Message::Ping(_) | Message::Pong(_))) => ControlFlow::Continue(None),
-        Some(Ok(Message::Text(_))) => ControlFlow::Break(Some(
-            ErrorCode::Malformed.with_message("expected a binary WebSocket message, but received text"),
-        )),
-        Some(Ok(Message::Close(_))) | None => ControlFlow::Break(None),
-        // The message exceeds this endpoint's size limit, or the WebSocket has failed.
-        Some(Err(error)) => {
-            ControlFlow::Break(Some(ErrorCode::TooLarge.with_message(format!("the connection was dropped: {error}"))))
+        Some(Ok(Message::Text(_))) => {
+            Err(Some(ErrorCode::Malformed.with_message("expected a binary WebSocket message, but received text")))
         }
+        Some(Ok(Message::Close(_))) | None => Err(None),
+        Some(Ok(message)) => Ok(message),
+        // The message exceeds this endpoint's size limit, or the WebSocket has failed.
+        Some(Err(error)) => Err(Some(ErrorCode::TooLarge.with_message(format!("the connection was dropped: {error}")))),
     }
 }
 
-fn is_observer(role: Role) -> bool {
-    matches!(role, Role::Observer | Role::Controller)
-}
-
 /// Validates incoming frames and passes them to the room, until the connection must close.
-async fn read_loop(source: &mut Source, membership: &RoomGuard<'_>, cursor: &Mutex<Cursor>) -> CloseReason {
+async fn read_loop(source: &mut Source, membership: &RoomGuard<'_>, pongs: &watch::Sender<Bytes>) -> CloseReason {
     let mut limiter = frame_rate_limiter(membership.role);
     let max_bytes = max_frame_bytes(membership.role);
-    let idle_timeout = if is_observer(membership.role) { OBSERVER_TIMEOUT } else { IDLE_TIMEOUT };
     loop {
-        let bytes = match timeout(idle_timeout, next_frame(source)).await {
+        let bytes = match timeout(IDLE_TIMEOUT, next_message(source)).await {
             Err(_) => {
-                let text = format!("nothing was received for {} seconds", idle_timeout.as_secs());
+                let text = format!("nothing was received for {} seconds", IDLE_TIMEOUT.as_secs());
                 return Some(ErrorCode::TooSlow.with_message(text));
             }
-            Ok(ControlFlow::Break(close_reason)) => return close_reason,
-            Ok(ControlFlow::Continue(None)) => continue,
-            Ok(ControlFlow::Continue(Some(bytes))) => bytes,
+            Ok(Err(close_reason)) => return close_reason,
+            Ok(Ok(Message::Binary(bytes))) => bytes,
+            Ok(Ok(Message::Pong(payload))) => {
+                pongs.send_replace(payload);
+                continue;
+            }
+            Ok(Ok(_)) => continue,
         };
         if !limiter.try_acquire(Instant::now()) {
             return Some(ErrorCode::TooFast.with_message("the frame rate limit for this role was exceeded"));
         }
         let result = match Frame::decode_within(&bytes, max_bytes) {
-            Ok(frame) => membership.room.handle_frame(membership.role, membership.connection_id, frame, cursor),
+            Ok(frame) => membership.room.handle_frame(membership.role, membership.connection_id, frame, bytes.len()),
             Err(error) => Err(error.code().with_message(error.to_string())),
         };
         if let Err(problem) = result {
@@ -189,57 +211,115 @@ async fn read_loop(source: &mut Source, membership: &RoomGuard<'_>, cursor: &Mut
     }
 }
 
-/// Sends pings, queued frames and batches of records, until the connection must close.
-async fn write_loop(
-    sink: &mut Sink,
-    membership: &RoomGuard<'_>,
-    cursor: &Mutex<Cursor>,
-    mut outgoing_frames: mpsc::Receiver<Bytes>,
-) -> CloseReason {
-    let receives_records = is_observer(membership.role);
-    let write_timeout = if receives_records { OBSERVER_TIMEOUT } else { WRITE_TIMEOUT };
-    let mut batches = interval(Duration::from_secs(1) / BATCHES_PER_SECOND);
-    batches.set_missed_tick_behavior(MissedTickBehavior::Delay);
+/// Sends pings and queued frames to a node or the host, until a write fails.
+async fn write_to_publisher(sink: &mut Sink, mut outgoing_frames: mpsc::Receiver<Bytes>) -> Result<(), axum::Error> {
     let mut pings = interval_at((Instant::now() + PING_INTERVAL).into(), PING_INTERVAL);
     loop {
-        let flow = tokio::select! {
-            // Pings go first. For a slow observer a batch is always due, and without pings it would time out as idle.
+        tokio::select! {
+            _ = pings.tick() => sink.feed(Message::Ping(Bytes::new())).await?,
+            Some(frame) = outgoing_frames.recv() => sink.feed(Message::Binary(frame)).await?,
+        }
+        while let Ok(frame) = outgoing_frames.try_recv() {
+            sink.feed(Message::Binary(frame)).await?;
+        }
+        sink.flush().await?;
+    }
+}
+
+/// Sends the room's stream and queued frames to a viewer, until a write fails.
+async fn write_to_viewer(
+    sink: &mut Sink,
+    room: &Room,
+    mut viewer: Viewer,
+    mut outgoing_frames: mpsc::Receiver<Bytes>,
+    mut pongs: watch::Receiver<Bytes>,
+) -> Result<(), axum::Error> {
+    let mut pacer = Pacer::new();
+    let mut ticks = room.subscribe();
+    let mut lag_reports = interval_at((Instant::now() + LAG_INTERVAL).into(), LAG_INTERVAL);
+    lag_reports.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    loop {
+        let mut frame = tokio::select! {
             biased;
-            _ = pings.tick() => send_within(write_timeout, sink.send(Message::Ping(Bytes::new()))).await,
-            Some(frame) = outgoing_frames.recv() => send_all(sink, [frame], &mut outgoing_frames, write_timeout).await,
-            _ = batches.tick(), if receives_records => {
-                send_all(sink, membership.room.next_frames(cursor), &mut outgoing_frames, write_timeout).await
+            Some(frame) = outgoing_frames.recv() => Some(frame),
+            _ = lag_reports.tick() => {
+                let in_transit = TimeDelta(u64::try_from(pacer.round_trip.as_micros()).unwrap_or_default());
+                Some(Frame::Lag(TimeDelta(room.lag_of(&viewer).0 + in_transit.0)).encode())
             }
+            Ok(()) = pongs.changed() => {
+                pacer.on_pong(&pongs.borrow_and_update());
+                None
+            }
+            Ok(()) = ticks.changed() => None,
         };
-        if let ControlFlow::Break(close_reason) = flow {
-            return close_reason;
+        // The description of the cluster, which is queued, must precede its records.
+        while let Some(bytes) = frame
+            .take()
+            .or_else(|| outgoing_frames.try_recv().ok())
+            .or_else(|| if pacer.has_space() { room.next_frame(&mut viewer).map(|frame| frame.encode()) } else { None })
+        {
+            pacer.sent_bytes += bytes.len() as u64;
+            sink.feed(Message::Binary(bytes)).await?;
+            // Several pings per window keep the link busy while their pongs return.
+            if pacer.unpinged_bytes() >= pacer.limit_bytes() / 4 {
+                sink.feed(pacer.ping()).await?;
+            }
+        }
+        if pacer.unpinged_bytes() > 0 {
+            sink.feed(pacer.ping()).await?;
+        }
+        sink.flush().await?;
+    }
+}
+
+/// Counts a viewer's bytes in flight. Each ping carries the bytes sent so far and its time, which the pong returns.
+struct Pacer {
+    window: Window,
+    opened_at: Instant,
+    sent_bytes: u64,
+    pinged_bytes: u64,
+    confirmed_bytes: u64,
+    /// The round trip of the latest pong.
+    round_trip: Duration,
+}
+
+impl Pacer {
+    fn new() -> Self {
+        Self {
+            window: Window::new(VIEWER_QUEUE_DELAY),
+            opened_at: Instant::now(),
+            sent_bytes: 0,
+            pinged_bytes: 0,
+            confirmed_bytes: 0,
+            round_trip: Duration::ZERO,
         }
     }
-}
 
-/// Sends `frames` and any queued frames, then flushes once.
-async fn send_all(
-    sink: &mut Sink,
-    frames: impl IntoIterator<Item = Bytes>,
-    outgoing_frames: &mut mpsc::Receiver<Bytes>,
-    write_timeout: Duration,
-) -> ControlFlow<CloseReason> {
-    for frame in frames {
-        send_within(write_timeout, sink.feed(Message::Binary(frame))).await?;
+    fn limit_bytes(&self) -> u64 {
+        self.window.limit_bytes(self.opened_at.elapsed())
     }
-    while let Ok(frame) = outgoing_frames.try_recv() {
-        send_within(write_timeout, sink.feed(Message::Binary(frame))).await?;
-    }
-    send_within(write_timeout, sink.flush()).await
-}
 
-async fn send_within(
-    write_timeout: Duration,
-    send: impl Future<Output = Result<(), axum::Error>>,
-) -> ControlFlow<CloseReason> {
-    match timeout(write_timeout, send).await {
-        Ok(Ok(())) => ControlFlow::Continue(()),
-        Ok(Err(_)) => ControlFlow::Break(None),
-        Err(_) => ControlFlow::Break(Some(ErrorCode::TooSlow.with_message("timed out while sending a frame"))),
+    fn has_space(&self) -> bool {
+        self.sent_bytes - self.confirmed_bytes < self.limit_bytes()
+    }
+
+    fn unpinged_bytes(&self) -> u64 {
+        self.sent_bytes - self.pinged_bytes
+    }
+
+    fn ping(&mut self) -> Message {
+        self.pinged_bytes = self.sent_bytes;
+        let micros = u64::try_from(self.opened_at.elapsed().as_micros()).unwrap_or(u64::MAX);
+        Message::Ping([self.sent_bytes.to_be_bytes(), micros.to_be_bytes()].concat().into())
+    }
+
+    fn on_pong(&mut self, mut payload: &[u8]) {
+        let (Ok(bytes), Ok(micros)) = (payload.try_get_u64(), payload.try_get_u64()) else { return };
+        if (self.confirmed_bytes + 1..=self.pinged_bytes).contains(&bytes) {
+            let now = self.opened_at.elapsed();
+            self.round_trip = now.saturating_sub(Duration::from_micros(micros));
+            self.window.on_confirmed(now, bytes - self.confirmed_bytes, self.round_trip);
+            self.confirmed_bytes = bytes;
+        }
     }
 }

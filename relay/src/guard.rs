@@ -1,8 +1,10 @@
 //! Validates the `Origin` and `Host` headers.
 //!
 //! Another site must not reach the relay through a visitor's browser:
-//! - `Origin` must match the requested host.
+//! - `Origin` must match the requested host, or have an allowed name. A proxy may have changed `Host`.
 //! - `Host` must be an IP address, `localhost` or an allowed name. This prevents DNS rebinding.
+//!
+//! The page's scripts are public, and load under any `Origin`. So the page can show why its connection is rejected.
 //!
 //! Non-browser clients send no `Origin` and are authenticated by their token. Tabs that join the switch may come from
 //! any origin, because they must sign a challenge with a key that browsers do not attach automatically.
@@ -31,11 +33,15 @@ pub(crate) async fn reject_foreign_requests(
 ) -> Response {
     match check_host_and_origin(request.headers(), request.version(), request.uri().authority(), &allowed_hosts) {
         Ok(()) => next.run(request).await,
-        Err(HeaderRejection::ForeignOrigin(_)) if request.uri().path() == quorumscope_tabs::frame::PATH => {
+        Err(HeaderRejection::ForeignOrigin(_)) if is_open_to_any_origin(request.uri().path()) => {
             next.run(request).await
         }
         Err(rejection) => (StatusCode::FORBIDDEN, format!("{rejection}\n")).into_response(),
     }
+}
+
+fn is_open_to_any_origin(path: &str) -> bool {
+    path == quorumscope_tabs::frame::PATH || [".js", ".wasm", ".css"].iter().any(|suffix| path.ends_with(suffix))
 }
 
 /// Reason for rejecting a request.
@@ -45,10 +51,15 @@ pub(crate) enum HeaderRejection {
     #[error("rejected: the request must specify exactly one host")]
     NoHost,
     /// The host name is not allowed.
-    #[error("rejected: the host \"{0}\" is not served here; open the page by IP address or as localhost")]
+    #[error(
+        "rejected: the host \"{0}\" is not served here; start the relay with --allow-host {0}, or use its IP address"
+    )]
     ForeignHost(String),
     /// The request comes from a different origin.
-    #[error("rejected: the origin {0} may not use this relay; open the page that the relay itself serves")]
+    #[error(
+        "rejected: the origin {0} does not match the Host header; if a proxy serves this page, let it forward that \
+         header (nginx: proxy_set_header Host $http_host), or start the relay with --allow-host NAME"
+    )]
     ForeignOrigin(String),
 }
 
@@ -65,7 +76,7 @@ fn check_host_and_origin(
     if !is_allowed_host(host.host(), allowed_hosts) {
         return Err(HeaderRejection::ForeignHost(host.host().into()));
     }
-    check_origin(headers, &host)
+    check_origin(headers, &host, allowed_hosts)
 }
 
 /// Returns the value of the only `Host` header. An HTTP/2 request may name the host in its `target` instead.
@@ -80,8 +91,8 @@ fn requested_host(headers: &HeaderMap, version: Version, target: Option<&Authori
     host.to_str().ok()?.parse().ok()
 }
 
-/// Checks that the `Origin` header, if there is one, names `host`.
-fn check_origin(headers: &HeaderMap, host: &Authority) -> Result<(), HeaderRejection> {
+/// Checks that the `Origin` header, if there is one, names `host` or an allowed host.
+fn check_origin(headers: &HeaderMap, host: &Authority, allowed_hosts: &[String]) -> Result<(), HeaderRejection> {
     let mut origins = headers.get_all(ORIGIN).iter();
     let Some(origin) = origins.next() else { return Ok(()) };
     if origins.next().is_some() {
@@ -91,7 +102,12 @@ fn check_origin(headers: &HeaderMap, host: &Authority) -> Result<(), HeaderRejec
     let origin = String::from_utf8_lossy(origin.as_bytes());
     let authority = origin.strip_prefix("http://").or_else(|| origin.strip_prefix("https://"));
     let is_same_origin = authority.is_some_and(|authority| authority.eq_ignore_ascii_case(host.as_str()));
-    if !is_same_origin {
+    // Unlike a `Host`, an origin with an IP address is not trusted, because any site has one.
+    let origin_host = authority.and_then(|authority| authority.parse::<Authority>().ok());
+    let has_allowed_name = origin_host.is_some_and(|origin| {
+        !origin.as_str().contains('@') && allowed_hosts.iter().any(|name| name.eq_ignore_ascii_case(origin.host()))
+    });
+    if !is_same_origin && !has_allowed_name {
         return Err(HeaderRejection::ForeignOrigin(origin.chars().take(MAX_QUOTED_CHARS).collect()));
     }
     Ok(())
@@ -149,6 +165,13 @@ mod tests {
                 "{origin}"
             );
         }
+    }
+
+    #[test]
+    fn accepts_origin_with_allowed_name_behind_proxy() {
+        assert_eq!(check_headers("127.0.0.1:8080", Some("https://lab.example:8443")), Ok(()));
+        let rejection = check_headers("127.0.0.1:8080", Some("https://other.example")).unwrap_err().to_string();
+        assert!(rejection.contains("Host $http_host") && rejection.contains("--allow-host"), "{rejection}");
     }
 
     #[test]

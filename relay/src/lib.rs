@@ -6,11 +6,12 @@
 //! page.
 //!
 //! Connections are isolated from each other:
-//! - Every queue is bounded. A node or host that stops reading is disconnected. A slow observer loses its backlog
-//!   and resumes after a gap (`stream`). The history sent to a late observer is also bounded (`archive`).
+//! - Every queue is bounded. A node or host that stops reading is disconnected.
+//! - All viewers read one compressed `stream`. A slow one skips ahead, and gets the rest later (`viewer`).
 //! - Each role has a maximum frame size and rate (`limits`).
 //! - An invalid frame gets an error code and closes only its own connection (`connection`).
-//! - A connection that sends no request is closed, and evicted first if the relay is full (`listener`).
+//! - A connection without a request or a token is closed, and evicted first if the relay is full (`listener`,
+//!   `admission`).
 //! - Cross-origin requests and unknown host names are rejected (`guard`).
 //!
 //! Browser tabs do not trust the relay, so they use the `switch`, which forwards only end-to-end encrypted packets.
@@ -41,8 +42,8 @@
 //! # }
 //! ```
 
+mod admission;
 mod analysis;
-mod archive;
 mod built_in;
 mod clock;
 mod connection;
@@ -50,15 +51,17 @@ mod embedding;
 mod guard;
 mod limits;
 mod listener;
+mod merge;
 mod page;
 mod presenter;
-mod reorder;
+mod publisher;
 mod room;
 mod server;
 mod socket;
 mod stream;
 mod switch;
 mod tokens;
+mod viewer;
 
 pub use analysis::PublishedAnalysis;
 pub use built_in::{Content, EmbeddedFiles};

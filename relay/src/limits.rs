@@ -19,8 +19,8 @@ pub(crate) const MAX_RARE_CONNECTIONS: usize = 16;
 /// Number of HTTP connections that the relay keeps even if all its WebSockets are in use.
 pub(crate) const SPARE_HTTP_CONNECTIONS: usize = 64;
 
-/// Maximum number of observers and controllers per room. Every record is sent to each of them.
-pub(crate) const MAX_OBSERVERS: usize = 128;
+/// Maximum number of observers per room, and separately of controllers, whom observers therefore cannot lock out.
+pub(crate) const MAX_VIEWERS: usize = 128;
 
 /// Maximum number of controller commands awaiting a response from the host.
 pub(crate) const MAX_PENDING_COMMANDS: usize = 256;
@@ -31,10 +31,13 @@ pub(crate) const MAX_IN_FLIGHT: usize = 4_096;
 /// Maximum size of a hello frame, which holds only two strings and a few numbers.
 pub(crate) const MAX_HELLO_BYTES: usize = 1_024;
 
+/// A WebSocket may send this many bytes before it has authenticated.
+pub(crate) const MAX_UNAUTHENTICATED_BYTES: usize = 16 << 10;
+
 /// Time allowed for each of: the TLS handshake, the head of an HTTP request, and a WebSocket's hello.
 pub(crate) const HELLO_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Write timeout. The connection is closed if the peer does not accept a frame within this time.
+/// Write timeout of tabs and of the presenter. The connection is closed if it accepts no frame within this time.
 pub(crate) const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Interval between keep-alive pings.
@@ -42,13 +45,6 @@ pub(crate) const PING_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Idle timeout. The connection is closed if nothing is received for this long, not even a keep-alive.
 pub(crate) const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
-
-/// Replaces the write and idle timeouts for an observer. After a burst of records, a slow page must read megabytes of
-/// socket buffers before it sees a ping. Waiting costs the relay no memory, and the page cannot reconnect.
-pub(crate) const OBSERVER_TIMEOUT: Duration = Duration::from_secs(120);
-
-/// How long a resync round waits for an unresponsive node to send its state.
-pub(crate) const ROUND_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Grace period for open connections to close on shutdown.
 pub(crate) const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(3);

@@ -1,8 +1,8 @@
 //! Accepts connections and serves HTTP on them, within limits on their number and their idle time.
 //!
 //! Each connection has a task until it closes or becomes a WebSocket. If the relay is full, a new connection evicts the
-//! oldest HTTP connection, so idle connections cannot lock out clients. WebSockets are never evicted: their endpoints
-//! have their own limits.
+//! oldest HTTP connection, so idle connections cannot lock out clients. The endpoints of WebSockets have their own
+//! limits (`admission`).
 
 #[cfg(test)]
 mod tests;
@@ -14,7 +14,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Router;
+use hyper::Request;
 use hyper::server::conn::http1;
+use hyper::service::{Service as _, service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -25,7 +27,7 @@ use tokio::time::{sleep, timeout};
 use tokio_rustls::TlsAcceptor;
 
 use crate::limits::{HELLO_TIMEOUT, IDLE_TIMEOUT, SPARE_HTTP_CONNECTIONS};
-use crate::socket::{Socket, SocketCount};
+use crate::socket::{ReadBudget, Socket, SocketCount};
 
 /// Delay after a failed `accept`, which gives an evicted connection time to release its file descriptor.
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(20);
@@ -112,16 +114,21 @@ impl HttpServer {
     }
 
     async fn serve_connection(self: Arc<Self>, socket: Socket) {
-        let Some(tls) = &self.tls else { return self.serve_http(socket).await };
+        let read_budget = socket.read_budget.clone();
+        let Some(tls) = &self.tls else { return self.serve_http(socket, read_budget).await };
         if let Ok(Ok(stream)) = timeout(self.limits.read_timeout, tls.accept(socket)).await {
-            self.serve_http(stream).await;
+            self.serve_http(stream, read_budget).await;
         }
     }
 
-    async fn serve_http(&self, stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static) {
+    async fn serve_http(&self, stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static, read_budget: ReadBudget) {
         let mut http = http1::Builder::new();
         http.timer(TokioTimer::new()).header_read_timeout(self.limits.read_timeout).max_buf_size(BUFFER_BYTES);
-        let service = TowerToHyperService::new(self.router.clone());
+        let router = TowerToHyperService::new(self.router.clone());
+        let service = service_fn(move |mut request: Request<_>| {
+            request.extensions_mut().insert(read_budget.clone());
+            router.call(request)
+        });
         let mut connection = pin!(http.serve_connection(TokioIo::new(stream), service).with_upgrades());
         let mut stop = self.stop.clone();
         // Errors are caused by the client: a reset, a timeout or a malformed request.

@@ -6,33 +6,40 @@
 //!
 //! One lock protects the state. It is held only for short, synchronous steps.
 
+mod observed;
 mod records;
 mod self_described;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::Instant;
 
 use bytes::Bytes;
-use quorumscope_core::record::{Command, DropReason, Endpoint};
-use quorumscope_core::types::{NodeId, RecordId};
+use quorumscope_core::record::{Command, DropReason, Endpoint, Record};
+use quorumscope_core::types::{NodeId, RecordId, Time, TimeDelta};
 use quorumscope_core::wire::{
     ClientRead, ClientResponse, ClusterInfo, Envelope, ErrorCode, Frame, Hello, MAX_MEMBERS, Problem, RELAY, Request,
     Role, SignedRequest,
 };
 use tokio::sync::{mpsc, watch};
 
-use crate::clock::RoomClock;
-use crate::limits::{MAX_IN_FLIGHT, MAX_OBSERVERS, MAX_PENDING_COMMANDS};
-use crate::reorder::ReorderBuffer;
-use crate::stream::{Cursor, Stream, StreamRead};
+use self::observed::Observation;
+use crate::clock::{RoomClock, unix_now_us};
+use crate::limits::{MAX_IN_FLIGHT, MAX_PENDING_COMMANDS, MAX_VIEWERS};
+use crate::merge::Merger;
+use crate::stream::Stream;
 use crate::tokens::RoomSettings;
+use crate::viewer::Viewer;
+
+/// How long the merger remembers a message in flight. A later delivery only waits a moment longer.
+const DEPARTURE_MEMORY: TimeDelta = TimeDelta::from_secs(10);
 
 /// A group of connections that belong to one cluster.
 #[derive(Debug)]
 pub(crate) struct Room {
     settings: RoomSettings,
     state: Mutex<RoomState>,
+    /// Wakes the viewers after each tick.
+    ticks: watch::Sender<()>,
 }
 
 /// Handle for sending frames to a connection or closing it.
@@ -65,23 +72,21 @@ struct RoomState {
     clock: RoomClock,
     nodes: BTreeMap<NodeId, ConnectedNode>,
     host: Option<Peer>,
-    observers: BTreeMap<u64, Peer>,
+    /// The observers and the controllers, by connection ID.
+    viewers: BTreeMap<u64, (Role, Peer)>,
     /// The links on which messages are dropped, as (sender, receiver).
     cut_links: BTreeSet<(Endpoint, Endpoint)>,
+    merger: Merger,
     stream: Stream,
     /// Commands awaiting the host's response, by the number that the relay assigned.
     pending_commands: BTreeMap<u64, PendingCommand>,
     next_command_number: u64,
-    /// Sequence counter for records that the relay itself creates, such as `Gap` and `Began`.
-    relay_record_count: u64,
-    /// Reorder buffer. `Some` if messages bypass the room, because the nodes connect directly or include a tab.
-    reorder: Option<ReorderBuffer>,
-    /// Whether the nodes run outside the host, so that the room only observes them.
-    is_observe_only: bool,
+    /// The relay's own records that still hold, by their node. Each segment restates them.
+    lasting_records: BTreeMap<Option<NodeId>, Record>,
+    /// `Some` if the nodes connect directly, so that the room only observes them.
+    observation: Option<Observation>,
     /// Whether the observed nodes describe their cluster themselves.
     is_self_described: bool,
-    /// The relay's own last `LinksCut` record.
-    last_cut_record: Option<RecordId>,
     /// Whether the node list has changed, for example because a tab joined or left.
     has_node_list_changed: bool,
 }
@@ -93,6 +98,8 @@ struct PendingCommand {
     controller: u64,
     /// The number that the controller assigned.
     number: u64,
+    /// The node that the command kills, if any.
+    killed_node: Option<NodeId>,
 }
 
 /// A connected node.
@@ -112,19 +119,18 @@ impl Room {
             clock: RoomClock::since_epoch(0),
             nodes: BTreeMap::new(),
             host: None,
-            observers: BTreeMap::new(),
+            viewers: BTreeMap::new(),
             cut_links: BTreeSet::new(),
-            stream: Stream::new(),
+            merger: Merger::default(),
+            stream: Stream::new(unix_now_us()),
             pending_commands: BTreeMap::new(),
             next_command_number: 1,
-            relay_record_count: 0,
-            reorder: None,
-            is_observe_only: false,
+            lasting_records: BTreeMap::new(),
+            observation: None,
             is_self_described: false,
-            last_cut_record: None,
             has_node_list_changed: false,
         };
-        Self { settings, state: Mutex::new(state) }
+        Self { settings, state: Mutex::new(state), ticks: watch::Sender::new(()) }
     }
 
     /// Ignores lock poisoning: no update panics midway, so the state is always consistent.
@@ -137,24 +143,25 @@ impl Room {
         let mut state = self.lock_state();
         state.clock = RoomClock::since_epoch(cluster.epoch_unix_us);
         state.cluster = Some(cluster);
-        state.reorder = Some(ReorderBuffer::default());
-        state.is_observe_only = true;
+        state.observation = Some(Observation::default());
     }
 
     /// Like [`Self::watch`], for whichever cluster the nodes describe.
     pub(crate) fn watch_any(&self) {
         let mut state = self.lock_state();
-        state.reorder = Some(ReorderBuffer::default());
-        state.is_observe_only = true;
+        state.clock = RoomClock::since_epoch(unix_now_us());
+        state.observation = Some(Observation::default());
         state.is_self_described = true;
     }
 
-    /// Returns whether the hello carries the correct token for its role.
-    pub(crate) fn accepts_token(&self, hello: &Hello) -> bool {
-        self.settings.tokens.verify(hello.role, &hello.token)
+    /// The role that the hello's token allows, if any. A page asks to control, and may only have a read-only link.
+    pub(crate) fn granted_role(&self, hello: &Hello) -> Option<Role> {
+        let fallback = if hello.role == Role::Controller { Some(Role::Observer) } else { None };
+        [hello.role].into_iter().chain(fallback).find(|role| self.settings.tokens.verify(*role, &hello.token))
     }
 
-    /// Adds an authenticated connection to the room.
+    /// Adds an authenticated connection to the room. It replaces an earlier one of the same node or of the host, whose
+    /// machine may have lost power.
     pub(crate) fn join(&self, hello: &Hello, peer: Peer) -> Result<(), Problem> {
         let mut state = self.lock_state();
         state.check_admission(hello)?;
@@ -163,79 +170,94 @@ impl Room {
         if let Some(cluster) = &state.cluster {
             peer.send(&Frame::Cluster(cluster.clone()));
         }
-        match hello.role {
+        let replaced = match hello.role {
             Role::Node(node) => {
+                let replaced = state.remove_node(node);
                 state.nodes.insert(node, ConnectedNode { peer, in_flight: BTreeMap::new(), allows_cuts: None });
                 state.send_to_host(&Frame::Joined(node));
+                replaced
             }
             Role::Host => {
+                let replaced = state.remove_host();
                 for node in state.nodes.keys() {
                     peer.send(&Frame::Joined(*node));
                 }
                 state.host = Some(peer);
+                replaced
             }
             Role::Observer | Role::Controller => {
-                state.observers.insert(peer.id, peer);
+                state.viewers.insert(peer.id, (hello.role, peer));
+                return Ok(());
             }
+        };
+        if let Some(replaced) = replaced {
+            let text = "another process has joined the room in this one's place; stop one of them";
+            replaced.close.send_replace(Some(ErrorCode::Replaced.with_message(text)));
         }
+        state.on_publisher_joined(hello.role);
         Ok(())
     }
 
     /// Removes a closed connection from the room.
     pub(crate) fn leave(&self, role: Role, connection_id: u64) {
         let mut state = self.lock_state();
+        if state.peer(role, connection_id).is_none() {
+            return;
+        }
         match role {
             Role::Node(node) => {
-                if let Some(member) = state.nodes.remove(&node) {
-                    for (message, sender) in member.in_flight {
-                        state.report_dropped(sender, message, DropReason::ReceiverDown);
-                    }
-                }
-                state.on_node_left(node);
+                state.remove_node(node);
                 state.send_to_host(&Frame::Left(node));
             }
-            Role::Host => {
-                state.host = None;
-                for PendingCommand { controller, number } in std::mem::take(&mut state.pending_commands).into_values() {
-                    state.send_done(
-                        controller,
-                        number,
-                        Some(ErrorCode::NoHost.with_message("the host has left the room")),
-                    );
-                }
-            }
+            Role::Host => drop(state.remove_host()),
             Role::Observer | Role::Controller => {
-                state.observers.remove(&connection_id);
+                state.viewers.remove(&connection_id);
                 state.pending_commands.retain(|_, command| command.controller != connection_id);
             }
         }
-        state.stream.on_left(role, Instant::now());
+        state.on_publisher_left(role);
     }
 
-    /// Handles a frame from a member. An error closes that member's connection.
+    /// Handles a member's frame, which had `bytes` on the wire. An error closes that member's connection.
     pub(crate) fn handle_frame(
         &self,
         role: Role,
         connection_id: u64,
         frame: Frame,
-        cursor: &Mutex<Cursor>,
+        bytes: usize,
     ) -> Result<(), Problem> {
         let mut state = self.lock_state();
+        // The room has closed this connection already.
+        if state.peer(role, connection_id).is_none() {
+            return Ok(());
+        }
+        if let Some(publisher) = state.publisher(role) {
+            publisher.on_frame(bytes);
+        }
         match (role, frame) {
             (Role::Node(node), Frame::Peer(envelope)) if envelope.from == node => state.forward_message(envelope),
             (Role::Node(node), Frame::Answer(response)) if response.from == node => state.forward_response(response),
-            (Role::Node(_) | Role::Host, Frame::Records(records)) => return state.publish(role, records),
-            (Role::Node(node), Frame::Cluster(cluster)) if state.is_observe_only => {
+            (Role::Node(_) | Role::Host, Frame::Records(records)) => return state.publish(role, records, bytes),
+            (Role::Node(_) | Role::Host, Frame::ProbeReply { sent, at, unconnected }) => {
+                state.on_probe_reply(role, sent, at, &unconnected);
+            }
+            (Role::Node(node), Frame::Cluster(cluster)) if state.observation.is_some() => {
                 return state.on_description(node, cluster);
             }
             (Role::Host, Frame::Request(request)) => state.forward_request(request),
             (Role::Host, Frame::Signed(request)) => state.forward_signed(request),
             (Role::Host, Frame::Read(read)) => state.forward_read(read),
-            (Role::Host, Frame::Cluster(cluster)) => state.set_cluster(cluster),
-            (Role::Host, Frame::Links { cut }) => state.cut_links = cut.into_iter().collect(),
+            (Role::Host, Frame::Cluster(cluster)) if state.observation.is_none() => state.set_cluster(cluster),
+            (Role::Host, Frame::Links { cut }) => {
+                state.cut_links = cut.into_iter().collect();
+                state.record_cuts();
+            }
             (Role::Host, Frame::Done { number, problem }) => {
-                if let Some(PendingCommand { controller, number }) = state.pending_commands.remove(&number) {
-                    state.send_done(controller, number, problem);
+                if let Some(command) = state.pending_commands.remove(&number) {
+                    if let Some(node) = command.killed_node.filter(|_| problem.is_none()) {
+                        state.on_killed(node);
+                    }
+                    state.send_done(command.controller, command.number, problem);
                 }
             }
             (Role::Controller, Frame::Command { number, command }) if state.is_self_described => {
@@ -247,10 +269,6 @@ impl Room {
                     state.send_done(connection_id, number, Some(problem));
                 }
             }
-            (Role::Observer | Role::Controller, Frame::Resync { .. }) => {
-                state.stream.skip_ahead(&mut cursor.lock().unwrap_or_else(PoisonError::into_inner));
-                state.begin_round();
-            }
             (Role::Node(_) | Role::Observer | Role::Controller | Role::Host, _) => {
                 return Err(ErrorCode::NotAllowed.with_message("this role may not send this frame"));
             }
@@ -258,40 +276,35 @@ impl Room {
         Ok(())
     }
 
-    /// Returns the next frames for an observer, or none if there are no new records.
-    pub(crate) fn next_frames(&self, cursor: &Mutex<Cursor>) -> Vec<Bytes> {
+    /// Probes the members, and makes the newest records available to the viewers.
+    pub(crate) fn tick(&self) {
         let mut state = self.lock_state();
-        if state.cluster.is_none() {
-            return Vec::new(); // Records cannot be interpreted without the cluster description.
-        }
-        let mut cursor = cursor.lock().unwrap_or_else(PoisonError::into_inner);
-        let is_new_observer = *cursor == Cursor::New;
-        match state.stream.read_next(&mut cursor, Instant::now()) {
-            StreamRead::Nothing => Vec::new(),
-            StreamRead::NeedsRound => {
-                state.begin_round();
-                Vec::new()
-            }
-            StreamRead::Archived(read) => {
-                let mut frames = Vec::new();
-                if let Some(markers) = state.start_markers(read.gap_start, is_new_observer, read.missing) {
-                    frames.push(markers);
-                }
-                frames.extend(read.frames());
-                frames
-            }
-            StreamRead::Skipped { at, missing } => {
-                let mut frames = Vec::new();
-                if let Some(markers) = state.start_markers(at, false, missing) {
-                    frames.push(markers);
-                }
-                if let StreamRead::Records(batch) = state.stream.read_next(&mut cursor, Instant::now()) {
-                    frames.push(batch.finish(state.clock.now()));
-                }
-                frames
-            }
-            StreamRead::Records(batch) => vec![batch.finish(state.clock.now())],
-        }
+        state.probe_publishers();
+        state.release_records();
+        let now = state.clock.now();
+        state.merger.forget_before(Time(now.0.saturating_sub(DEPARTURE_MEMORY.0)));
+        state.stream.seal_block(now);
+        drop(state);
+        self.ticks.send_replace(());
+    }
+
+    /// Changes after each tick.
+    pub(crate) fn subscribe(&self) -> watch::Receiver<()> {
+        self.ticks.subscribe()
+    }
+
+    /// The next frame for a viewer, or `None` if it has everything so far.
+    pub(crate) fn next_frame(&self, viewer: &mut Viewer) -> Option<Frame> {
+        let mut state = self.lock_state();
+        let now = state.clock.now();
+        viewer.next_frame(&mut *state, now)
+    }
+
+    /// How far the records that a viewer has been sent are behind the relay's clock.
+    pub(crate) fn lag_of(&self, viewer: &Viewer) -> TimeDelta {
+        let state = self.lock_state();
+        let now = state.clock.now();
+        now - viewer.backlog_start(&state.stream).unwrap_or_else(|| state.horizon(now))
     }
 }
 
@@ -308,28 +321,51 @@ impl RoomState {
         }
         match hello.role {
             Role::Node(node) => self.check_node_admission(node),
-            Role::Host if self.host.is_some() => Err(ErrorCode::Taken.with_message("the room already has a host")),
-            Role::Observer | Role::Controller if self.observers.len() >= MAX_OBSERVERS => {
-                Err(ErrorCode::Full.with_message("the room has reached its observer limit"))
+            Role::Observer | Role::Controller
+                if self.viewers.values().filter(|(role, _)| *role == hello.role).count() >= MAX_VIEWERS =>
+            {
+                Err(ErrorCode::Full.with_message(format!("this link already has {MAX_VIEWERS} viewers")))
             }
             Role::Host | Role::Observer | Role::Controller => Ok(()),
         }
     }
 
     fn check_node_admission(&self, node: NodeId) -> Result<(), Problem> {
-        if self.nodes.contains_key(&node) {
-            return Err(ErrorCode::Taken.with_message(format!("{node} is already in the room")));
-        }
         if node.0 == 0 || node == RELAY {
             return Err(ErrorCode::NotAdmitted.with_message("nodes are numbered from 1"));
         }
         if !self.is_self_described && self.cluster.as_ref().is_some_and(|cluster| !cluster.nodes.contains(&node)) {
             return Err(ErrorCode::WrongCluster.with_message(format!("{node} is not a node of this room's cluster")));
         }
-        if self.nodes.len() >= MAX_MEMBERS {
+        if self.nodes.len() >= MAX_MEMBERS && !self.nodes.contains_key(&node) {
             return Err(ErrorCode::Full.with_message("the room has reached its node limit"));
         }
         Ok(())
+    }
+
+    /// The member with this role and this connection ID, unless it has been replaced.
+    fn peer(&self, role: Role, connection_id: u64) -> Option<&Peer> {
+        let peer = match role {
+            Role::Node(node) => self.nodes.get(&node).map(|member| &member.peer),
+            Role::Host => self.host.as_ref(),
+            Role::Observer | Role::Controller => self.viewers.get(&connection_id).map(|(_, peer)| peer),
+        };
+        peer.filter(|peer| peer.id == connection_id)
+    }
+
+    fn remove_node(&mut self, node: NodeId) -> Option<Peer> {
+        let member = self.nodes.remove(&node)?;
+        for (message, sender) in member.in_flight {
+            self.report_dropped(sender, message, DropReason::ReceiverDown);
+        }
+        Some(member.peer)
+    }
+
+    fn remove_host(&mut self) -> Option<Peer> {
+        for PendingCommand { controller, number, .. } in std::mem::take(&mut self.pending_commands).into_values() {
+            self.send_done(controller, number, Some(ErrorCode::NoHost.with_message("the host has left the room")));
+        }
+        self.host.take()
     }
 
     fn send_to_host(&self, frame: &Frame) {
@@ -340,7 +376,7 @@ impl RoomState {
 
     fn broadcast(&self, frame: &Frame) {
         let nodes = self.nodes.values().map(|member| &member.peer);
-        for peer in nodes.chain(self.observers.values()) {
+        for peer in nodes.chain(self.viewers.values().map(|(_, peer)| peer)) {
             peer.send(frame);
         }
     }
@@ -355,25 +391,29 @@ impl RoomState {
         match self.cluster.replace(cluster.clone()) {
             Some(previous) if previous.id == cluster.id && !is_new_epoch => {
                 if previous.nodes != cluster.nodes {
-                    self.reorder.get_or_insert_default();
                     self.has_node_list_changed = true;
                     self.record_node_list();
                 }
             }
             Some(previous) if previous.id != cluster.id => {
-                self.stream = Stream::new();
-                self.reorder = None;
-                for observer in std::mem::take(&mut self.observers).values() {
-                    let problem = ErrorCode::WrongCluster.with_message("a new round has begun; reload the page");
-                    observer.close.send_replace(Some(problem));
+                self.merger = Merger::default();
+                self.stream = Stream::new(unix_now_us());
+                self.lasting_records.clear();
+                self.has_node_list_changed = false;
+                for (_, viewer) in std::mem::take(&mut self.viewers).values() {
+                    let change =
+                        if self.is_self_described { "another cluster has connected" } else { "a new round has begun" };
+                    let problem = ErrorCode::WrongCluster.with_message(format!("{change}; reload the page"));
+                    viewer.close.send_replace(Some(problem));
                 }
             }
             Some(_) | None => self.broadcast(&Frame::Cluster(cluster)),
         }
+        self.release_records();
     }
 
     fn send_done(&self, controller: u64, number: u64, problem: Option<Problem>) {
-        if let Some(peer) = self.observers.get(&controller) {
+        if let Some((_, peer)) = self.viewers.get(&controller) {
             peer.send(&Frame::Done { number, problem });
         }
     }
@@ -452,7 +492,8 @@ impl RoomState {
         }
         let relay_number = self.next_command_number;
         self.next_command_number += 1;
-        self.pending_commands.insert(relay_number, PendingCommand { controller, number });
+        let killed_node = if let Command::Crash(node) = command { Some(node) } else { None };
+        self.pending_commands.insert(relay_number, PendingCommand { controller, number, killed_node });
         host.send(&Frame::Command { number: relay_number, command });
         Ok(())
     }

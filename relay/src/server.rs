@@ -9,23 +9,28 @@ use std::future::Future;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
-use axum::Router;
 use axum::extract::State;
 use axum::extract::ws::WebSocketUpgrade;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use axum::routing::{any, get};
+use axum::{Extension, Router};
 use quorumscope_core::wire::{ClusterInfo, MAX_FRAME_BYTES, MAX_REQUEST_BYTES};
 use tokio::net::{TcpListener, TcpSocket};
-use tokio::sync::{Semaphore, watch};
+use tokio::sync::watch;
+use tokio::time::{MissedTickBehavior, interval};
 use tokio_rustls::TlsAcceptor;
 
+use crate::admission::Admission;
 use crate::analysis::{self, PublishedAnalysis};
-use crate::limits::{CLOSE_TIMEOUT, MAX_CONNECTIONS, MAX_RARE_CONNECTIONS, SHUTDOWN_TIMEOUT, WRITE_TIMEOUT};
+use crate::limits::{
+    CLOSE_TIMEOUT, MAX_CONNECTIONS, MAX_RARE_CONNECTIONS, MAX_UNAUTHENTICATED_BYTES, SHUTDOWN_TIMEOUT, WRITE_TIMEOUT,
+};
 use crate::listener::{HttpLimits, HttpServer};
 use crate::room::{Room, Rooms};
-use crate::socket::SocketCount;
+use crate::socket::{ReadBudget, SocketCount};
 use crate::switch::{Switch, party};
 use crate::tokens::{RoomSettings, Tokens};
 use crate::{PresenterChannels, connection, embedding, guard, page, presenter};
@@ -41,6 +46,16 @@ const LISTEN_BACKLOG: u32 = 4_096;
 
 /// Space for two frames and their headers. A write that stays blocked closes the connection.
 const MAX_WRITE_BUFFER_BYTES: usize = 2 * MAX_FRAME_BYTES + (64 << 10);
+
+/// The read buffers of a viewer and of a node. The library's default would cost each connection 128 KiB.
+const VIEWER_READ_BUFFER_BYTES: usize = 4 << 10;
+const NODE_READ_BUFFER_BYTES: usize = 32 << 10;
+
+/// The small frames of a node or host share a write up to this size.
+const NODE_WRITE_BUFFER_BYTES: usize = 32 << 10;
+
+/// The time between two blocks of a room's stream, unless they fill up sooner.
+const TICK: Duration = Duration::from_millis(50);
 
 /// The configuration of a relay.
 #[derive(Clone, Debug)]
@@ -92,7 +107,7 @@ pub enum RelayError {
 #[derive(Clone, Debug)]
 struct ServerState {
     rooms: Rooms,
-    permits: Arc<Semaphore>,
+    admission: Admission,
     stop: watch::Receiver<bool>,
 }
 
@@ -130,11 +145,8 @@ impl Relay {
         let rooms = Arc::new(rooms.collect::<BTreeMap<_, _>>());
         let (stop, stop_receiver) = watch::channel(false);
         let max_websockets = if rooms.is_empty() { MAX_RARE_CONNECTIONS } else { MAX_CONNECTIONS };
-        let server = ServerState {
-            rooms: Arc::clone(&rooms),
-            permits: Arc::new(Semaphore::new(max_websockets)),
-            stop: stop_receiver,
-        };
+        let server =
+            ServerState { rooms: Arc::clone(&rooms), admission: Admission::new(max_websockets), stop: stop_receiver };
 
         let allowed_hosts: guard::AllowedHosts = settings.allowed_hosts.into();
         let room_routes = Router::new().route(LIVE_PATH, any(upgrade_live)).route(PEER_PATH, any(upgrade_peer));
@@ -224,8 +236,20 @@ impl Relay {
         };
         tokio::select! {
             result = serving => result,
+            never = tick_rooms(&self.rooms), if !self.rooms.is_empty() => match never {},
             // A connection that never ends its request must not keep the process alive.
             () = shutdown_deadline => Ok(()),
+        }
+    }
+}
+
+async fn tick_rooms(rooms: &Rooms) -> std::convert::Infallible {
+    let mut ticks = interval(TICK);
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    loop {
+        ticks.tick().await;
+        for room in rooms.values() {
+            room.tick();
         }
     }
 }
@@ -246,27 +270,40 @@ async fn report_health(State(switch): State<Arc<Switch>>) -> (StatusCode, &'stat
     }
 }
 
-async fn upgrade_live(State(server): State<ServerState>, upgrade: WebSocketUpgrade) -> Response {
-    open_websocket(server, upgrade, false)
+async fn upgrade_live(
+    State(server): State<ServerState>,
+    Extension(read_budget): Extension<ReadBudget>,
+    upgrade: WebSocketUpgrade,
+) -> Response {
+    let upgrade = upgrade.max_message_size(MAX_REQUEST_BYTES).max_frame_size(MAX_REQUEST_BYTES);
+    let upgrade = upgrade.read_buffer_size(VIEWER_READ_BUFFER_BYTES).write_buffer_size(0);
+    open_websocket(server, upgrade, read_budget, false)
 }
 
-async fn upgrade_peer(State(server): State<ServerState>, upgrade: WebSocketUpgrade) -> Response {
-    open_websocket(server, upgrade, true)
+async fn upgrade_peer(
+    State(server): State<ServerState>,
+    Extension(read_budget): Extension<ReadBudget>,
+    upgrade: WebSocketUpgrade,
+) -> Response {
+    let upgrade = upgrade.max_message_size(MAX_FRAME_BYTES).max_frame_size(MAX_FRAME_BYTES);
+    let upgrade = upgrade.read_buffer_size(NODE_READ_BUFFER_BYTES).write_buffer_size(NODE_WRITE_BUFFER_BYTES);
+    open_websocket(server, upgrade, read_budget, true)
 }
 
-fn open_websocket(server: ServerState, upgrade: WebSocketUpgrade, may_be_node: bool) -> Response {
-    let Ok(permit) = server.permits.try_acquire_owned() else {
+fn open_websocket(
+    server: ServerState,
+    upgrade: WebSocketUpgrade,
+    read_budget: ReadBudget,
+    may_be_node: bool,
+) -> Response {
+    let Some(permit) = server.admission.admit() else {
         return (StatusCode::SERVICE_UNAVAILABLE, "the relay has reached its connection limit\n").into_response();
     };
-    let max_bytes = if may_be_node { MAX_FRAME_BYTES } else { MAX_REQUEST_BYTES };
+    read_budget.set(MAX_UNAUTHENTICATED_BYTES);
+    let entrance = connection::Entrance { rooms: server.rooms, permit, read_budget, may_be_node };
     upgrade
-        .max_message_size(max_bytes)
-        .max_frame_size(max_bytes)
         .max_write_buffer_size(MAX_WRITE_BUFFER_BYTES)
-        .on_upgrade(move |socket| async move {
-            connection::serve(socket, server.rooms, may_be_node, server.stop).await;
-            drop(permit);
-        })
+        .on_upgrade(move |socket| connection::serve(socket, entrance, server.stop))
 }
 
 /// The shutdown grace period must leave time to send the close frames.

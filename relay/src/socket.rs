@@ -3,6 +3,7 @@
 use std::io::{self, IoSlice};
 use std::pin::Pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
@@ -17,9 +18,23 @@ pub(crate) struct SocketCount {
     token: Arc<()>,
 }
 
+/// The bytes that a socket may still read. A WebSocket's limits are fixed when it opens, so only this can keep one
+/// without a token from sending a frame as large as a node's.
+#[derive(Clone, Debug)]
+pub(crate) struct ReadBudget(Arc<AtomicUsize>);
+
+impl ReadBudget {
+    pub(crate) const UNLIMITED: usize = usize::MAX;
+
+    pub(crate) fn set(&self, bytes: usize) {
+        self.0.store(bytes, Ordering::Relaxed);
+    }
+}
+
 /// A TCP stream with a write timeout.
 pub(crate) struct Socket {
     stream: TcpStream,
+    pub(crate) read_budget: ReadBudget,
     write_timeout: Duration,
     /// Runs while a write is blocked.
     write_timer: Option<Pin<Box<Sleep>>>,
@@ -36,7 +51,8 @@ impl Socket {
     pub(crate) fn new(stream: TcpStream, count: &SocketCount, write_timeout: Duration) -> Self {
         // Disable Nagle's algorithm, which would delay small frames such as votes and heartbeats.
         drop(stream.set_nodelay(true));
-        Self { stream, write_timeout, write_timer: None, _count_guard: Arc::clone(&count.token) }
+        let read_budget = ReadBudget(Arc::new(AtomicUsize::new(ReadBudget::UNLIMITED)));
+        Self { stream, read_budget, write_timeout, write_timer: None, _count_guard: Arc::clone(&count.token) }
     }
 
     /// Passes on the result of a write, or fails if writes have been blocked for `write_timeout`.
@@ -61,7 +77,16 @@ impl AsyncRead for Socket {
         context: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_read(context, buffer)
+        let budget = self.read_budget.0.load(Ordering::Relaxed);
+        if budget == 0 {
+            return Poll::Ready(Err(io::Error::other("too many bytes have arrived before the hello")));
+        }
+        let filled = buffer.filled().len();
+        ready!(Pin::new(&mut self.stream).poll_read(context, buffer))?;
+        if budget != ReadBudget::UNLIMITED {
+            self.read_budget.set(budget.saturating_sub(buffer.filled().len() - filled));
+        }
+        Poll::Ready(Ok(()))
     }
 }
 

@@ -1,454 +1,239 @@
-//! A room's stream of records.
+//! A room's stream of records, as compressed blocks that all viewers share.
 //!
-//! All observers share one ring buffer of encoded records, and each has a cursor. Memory is therefore bounded for any
-//! number of observers. An observer that lags too far loses its backlog and resumes after a gap.
-//!
-//! Records are only meaningful relative to earlier state, so the relay requests the full state of all nodes in *resync
-//! rounds*. Once all have responded, the position at which the round began becomes a *sync point*, from which the
-//! stream can be read. An observer that joins late reads the `archive` and then the ring buffer from its
-//! oldest sync point. A slow observer skips to the newest sync point.
+//! Records are only meaningful relative to earlier state. So the relay regularly requests the state of all nodes in a
+//! *resync round*, and the first response begins a new segment, at which a viewer can start. The stream keeps the newest
+//! segments, and the older ones that [`Segments`] considers important. Read `viewer` next.
 
-use std::collections::{BTreeSet, VecDeque};
-use std::time::Instant;
+use std::collections::VecDeque;
+use std::ops::Range;
 
-use quorumscope_core::record::Record;
-use quorumscope_core::types::Time;
-use quorumscope_core::wire::{RecordBatch, Role};
+use bytes::Bytes;
+use quorumscope_core::record::{Body, Importance, Record, Segments};
+use quorumscope_core::types::{MonoTime, RecordId, Time, TimeDelta};
+use quorumscope_core::wire::{BlockWriter, RELAY};
 
-use crate::archive::{Archive, ArchiveRead, Entry, Retention};
-use crate::limits::ROUND_TIMEOUT;
+/// A block ends once its records take this many bytes before compression.
+const BLOCK_BYTES: usize = 64 << 10;
 
-/// Ring buffer capacity in records: about a minute for an idle three-node cluster.
-const MAX_RECORDS: usize = 32_768;
+/// A round is due after this many records, or after this many compressed bytes.
+const SEGMENT_RECORDS: u64 = 16_384;
+const SEGMENT_BYTES: usize = 2 << 20;
 
-/// Ring buffer capacity in bytes: enough for several state dumps of nodes with full logs.
-const MAX_BYTES: usize = 48 << 20;
+/// The most compressed bytes of all segments.
+const MAX_BYTES: usize = 24 << 20;
 
-/// An observer that lags by more than this many records skips ahead, since it is unlikely to catch up.
-const MAX_LAG: u64 = 8_192;
+/// A routine segment is evicted once this many records follow it: about two minutes of an idle three-node cluster.
+const UNBROKEN_RECORDS: u64 = 4 * SEGMENT_RECORDS;
 
-/// The records of a room.
+/// A viewer may start this many bytes before the present, apart from the nodes' states.
+const ENTRY_BYTES: usize = 128 << 10;
+
+/// The least time between two rounds that viewers cause, and the time after which an unanswered round is repeated.
+const ROUND_INTERVAL: TimeDelta = TimeDelta::from_secs(1);
+const ROUND_TIMEOUT: TimeDelta = TimeDelta::from_secs(5);
+
+/// The records of the relay that can belong to one position, in their order.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Place {
+    /// The `Began` record with which one viewer starts.
+    Header,
+    /// One viewer's `Gap`, which starts at the position.
+    Gap,
+    /// The stream's own record.
+    Stream,
+}
+
+/// Creates a record of the relay. Its ID follows from its position, so IDs increase in every viewer's history.
+pub(crate) fn relay_record(position: u64, place: Place, at: Time, body: Body) -> Record {
+    let id = RecordId { origin: RELAY, sequence: 3 * position + place as u64 };
+    Record { id, cause: None, at, node: None, mono: MonoTime(0), body, evaluations: Vec::new() }
+}
+
+/// Consecutive records of one segment.
+#[derive(Clone, Debug)]
+pub(crate) struct Block {
+    pub(crate) positions: Range<u64>,
+    /// The time of the first record.
+    pub(crate) start: Time,
+    /// The relay's time when the block became available.
+    pub(crate) sealed_at: Time,
+    pub(crate) segment: RecordId,
+    pub(crate) begins_segment: bool,
+    /// Whether a node restates its state in this block.
+    pub(crate) has_state: bool,
+    pub(crate) bytes: Bytes,
+}
+
 #[derive(Debug)]
 pub(crate) struct Stream {
-    records: VecDeque<Entry>,
+    /// The retained blocks, oldest first.
+    blocks: VecDeque<Block>,
     total_bytes: usize,
-    /// Position of the oldest record in the ring buffer.
-    first_position: u64,
-    /// Sync points, oldest first. Position 0 is a sync point, because nothing precedes it.
-    sync_points: VecDeque<u64>,
-    round: Option<Round>,
-    round_count: u64,
-    /// Position where the last round began.
-    last_round_position: u64,
-    archive: Archive,
-}
-
-/// A resync round in progress: a request for every member's state.
-#[derive(Debug)]
-struct Round {
-    number: u64,
-    position: u64,
-    started_at: Instant,
-    pending_members: BTreeSet<Role>,
-}
-
-/// An observer's read position.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Cursor {
-    /// The observer has just joined.
-    New,
-    /// Reading the archive from this position.
-    InArchive(u64),
-    /// Catching up from this position. `MAX_LAG` does not apply while the ring buffer still holds the position.
-    CatchingUp(u64),
-    /// Following the live stream from this position.
-    Live(u64),
-    /// Waiting for a recent sync point to skip to.
-    AwaitingSyncPoint {
-        /// Position at which the observer stopped reading.
-        from: u64,
-        /// Lowest acceptable sync point.
-        min_sync_point: u64,
-    },
-}
-
-/// Result of reading the stream for an observer.
-#[derive(Debug)]
-pub(crate) enum StreamRead {
-    /// There are no new records.
-    Nothing,
-    /// A resync round must complete before the observer can continue.
-    NeedsRound,
-    /// The observer has skipped ahead to a sync point.
-    Skipped {
-        /// Global time of the first record.
-        at: Time,
-        /// Number of records skipped.
-        missing: u64,
-    },
-    /// Records from the archive, preceded by a gap if any were omitted.
-    Archived(ArchiveRead),
-    /// The next batch of records.
-    Records(RecordBatch),
+    /// The block that is being written, without its bytes.
+    open_block: Option<Block>,
+    writer: BlockWriter,
+    segments: Segments,
+    /// The compressed bytes of the newest segment.
+    segment_bytes: usize,
+    /// The positions of all records so far, including the evicted ones.
+    positions: Range<u64>,
+    last_time: Time,
+    /// The number and the start of the latest round.
+    round: (u64, Time),
+    /// The latest round that has a response.
+    answered_round: u64,
 }
 
 impl Stream {
-    pub(crate) fn new() -> Self {
+    /// Creates a stream whose positions are not those of any earlier stream, if `first_position` is large enough.
+    pub(crate) fn new(first_position: u64) -> Self {
         Self {
-            records: VecDeque::new(),
+            blocks: VecDeque::new(),
             total_bytes: 0,
-            first_position: 0,
-            sync_points: VecDeque::from([0]),
-            round: None,
-            round_count: 0,
-            last_round_position: 0,
-            archive: Archive::default(),
+            open_block: None,
+            writer: BlockWriter::default(),
+            segments: Segments::default(),
+            segment_bytes: 0,
+            positions: first_position..first_position,
+            last_time: Time(0),
+            round: (0, Time(0)),
+            answered_round: 0,
         }
+    }
+
+    /// The positions of all records so far, including the evicted ones.
+    pub(crate) fn positions(&self) -> Range<u64> {
+        self.positions.clone()
     }
 
     /// The time of the newest record; 0 if there is none.
     pub(crate) fn last_time(&self) -> Time {
-        self.records.back().map_or(Time(0), |last| last.at)
+        self.last_time
     }
 
-    /// Appends a record, evicting the oldest records if the ring buffer is full.
-    pub(crate) fn push(&mut self, record: &Record) {
-        let bytes = RecordBatch::encode(record);
-        let retention = self.archive.classify(record);
+    /// Appends a record. The first one must begin a segment.
+    pub(crate) fn push(&mut self, record: &Record, now: Time) {
+        let begins_segment = matches!(record.body, Body::SegmentBegan { .. });
+        if begins_segment {
+            self.seal_block(now);
+            self.segment_bytes = 0;
+        }
+        self.segments.observe(record);
+        let segment = self.segments.list().last().map(|segment| segment.id).unwrap_or_default();
+        let position = self.positions.end;
+        let block = self.open_block.get_or_insert(Block {
+            positions: position..position,
+            start: record.at,
+            sealed_at: now,
+            segment,
+            begins_segment,
+            has_state: false,
+            bytes: Bytes::new(),
+        });
+        block.positions.end += 1;
+        block.has_state |= matches!(record.body, Body::NodeState(_));
+        self.writer.push(record);
+        self.positions.end += 1;
+        self.last_time = record.at;
+        if self.writer.encoded_bytes() >= BLOCK_BYTES {
+            self.seal_block(now);
+        }
+    }
+
+    /// Makes the newest records available to viewers.
+    pub(crate) fn seal_block(&mut self, now: Time) {
+        let Some(block) = self.open_block.take() else { return };
+        let bytes = self.writer.finish();
         self.total_bytes += bytes.len();
-        self.records.push_back(Entry { position: self.end_position(), at: record.at, retention, bytes });
-        while self.records.len() > MAX_RECORDS || self.total_bytes > MAX_BYTES {
-            if self.sync_points.front() == Some(&self.first_position) {
-                self.archive_segment();
-            }
-            let Some(oldest) = self.records.pop_front() else { break };
-            self.total_bytes -= oldest.bytes.len();
-            self.first_position += 1;
+        if !block.has_state {
+            self.segment_bytes += bytes.len();
+        }
+        self.blocks.push_back(Block { sealed_at: now, bytes, ..block });
+        while let Some(index) = self.segment_to_evict() {
+            let evicted = self.segments.remove(index).id;
+            self.blocks.retain(|block| block.segment != evicted);
+            self.total_bytes = self.blocks.iter().map(|block| block.bytes.len()).sum();
         }
     }
 
-    /// Archives the records between the oldest sync point and the next one, before the first of them is evicted.
-    fn archive_segment(&mut self) {
-        self.sync_points.retain(|sync_point| *sync_point > self.first_position);
-        let segment_end = match (self.sync_points.front(), &self.round) {
-            (Some(sync_point), _) => *sync_point,
-            (None, Some(round)) if round.position > self.first_position => round.position,
-            (None, _) => self.end_position(),
-        };
-        let key_event_times: Vec<Time> =
-            self.records.iter().filter(|entry| entry.retention == Retention::KeyEvent).map(|entry| entry.at).collect();
-        self.archive
-            .add_segment(self.records.iter().take_while(|entry| entry.position < segment_end), &key_event_times);
+    fn segment_to_evict(&self) -> Option<usize> {
+        if self.total_bytes > MAX_BYTES {
+            return self.segments.next_to_evict();
+        }
+        // Each late viewer loads all segments, so routine ones go even if there is memory for them.
+        let segments = self.segments.list();
+        let oldest = segments.iter().position(|segment| segment.importance == Importance::Routine)?;
+        let newer_count: u64 = segments[oldest + 1..].iter().map(|segment| segment.record_count).sum();
+        if newer_count >= UNBROKEN_RECORDS { Some(oldest) } else { None }
     }
 
-    /// The position of the next record to be appended.
-    fn end_position(&self) -> u64 {
-        self.first_position + self.records.len() as u64
-    }
-
-    /// Returns whether a resync round is due: the newest sync point is getting old and no round is in progress.
+    /// Whether the newest segment is long enough.
     pub(crate) fn is_round_due(&self) -> bool {
-        if self.round.is_some() {
-            return false;
-        }
-        let records_since_round = self.end_position() - self.last_round_position;
-        if records_since_round > MAX_RECORDS as u64 / 2 {
-            return true;
-        }
-        // A few large records can fill the ring buffer too.
-        let has_later_sync_point = self.sync_points.back().is_some_and(|sync_point| *sync_point > self.first_position);
-        self.total_bytes > MAX_BYTES / 2 && !has_later_sync_point && records_since_round > 0
+        let is_long = self.segments.list().last().is_some_and(|segment| segment.record_count >= SEGMENT_RECORDS);
+        is_long || self.segment_bytes >= SEGMENT_BYTES
     }
 
-    /// Starts a resync round with `members` and returns its number, or `None` if one is already in progress.
-    pub(crate) fn begin_round(&mut self, members: BTreeSet<Role>, now: Instant) -> Option<u64> {
-        if self.round.is_some() {
+    /// Starts a round and returns its number, unless the last one is still open. A round that viewers have requested
+    /// must also keep its distance from the last one.
+    pub(crate) fn begin_round(&mut self, now: Time) -> Option<u64> {
+        let (number, began) = self.round;
+        let is_too_soon = number > 0 && now - began < ROUND_INTERVAL && !self.is_round_due();
+        if is_too_soon || (self.answered_round < number && now - began < ROUND_TIMEOUT) {
             return None;
         }
-        self.round_count += 1;
-        self.last_round_position = self.end_position();
-        self.round = Some(Round {
-            number: self.round_count,
-            position: self.end_position(),
-            started_at: now,
-            pending_members: members,
-        });
-        self.try_finish_round(now);
-        Some(self.round_count)
+        self.round = (number + 1, now);
+        Some(number + 1)
     }
 
-    /// Records that `member` has responded to round `number`, so its state is in the stream.
-    pub(crate) fn on_response(&mut self, member: Role, number: u64, now: Instant) {
-        if let Some(round) = &mut self.round
-            && round.number == number
-        {
-            round.pending_members.remove(&member);
+    /// Returns whether this is the first response to a round, which must begin a segment. On slow links, that round
+    /// may have been repeated in the meantime.
+    pub(crate) fn on_response(&mut self, round: u64) -> bool {
+        let is_first = (self.answered_round + 1..=self.round.0).contains(&round);
+        if is_first {
+            self.answered_round = round;
         }
-        self.try_finish_round(now);
+        is_first
     }
 
-    /// Stops waiting for a member that has disconnected.
-    pub(crate) fn on_left(&mut self, member: Role, now: Instant) {
-        if let Some(round) = &mut self.round {
-            round.pending_members.remove(&member);
-        }
-        self.try_finish_round(now);
+    /// The retained blocks that end after `position`, oldest first.
+    pub(crate) fn blocks_from(&self, position: u64) -> impl DoubleEndedIterator<Item = &Block> {
+        self.blocks.range(self.blocks.partition_point(|block| block.positions.end <= position)..)
     }
 
-    /// Completes the round if all members have responded or the round has timed out.
-    fn try_finish_round(&mut self, now: Instant) {
-        if let Some(round) = &self.round
-            && (round.pending_members.is_empty() || now.saturating_duration_since(round.started_at) > ROUND_TIMEOUT)
-        {
-            if round.position >= self.first_position {
-                self.sync_points.push_back(round.position);
-            }
-            self.round = None;
-        }
+    /// Whether the segment of `block` is retained for an incident.
+    pub(crate) fn is_important(&self, block: &Block) -> bool {
+        let mut segments = self.segments.list().iter();
+        segments.any(|segment| segment.id == block.segment && segment.importance > Importance::Routine)
     }
 
-    /// Returns the next output for an observer and advances its cursor.
-    pub(crate) fn read_next(&mut self, cursor: &mut Cursor, now: Instant) -> StreamRead {
-        self.try_finish_round(now);
-        match *cursor {
-            Cursor::New => self.read_archive(cursor, 0),
-            Cursor::InArchive(from) => self.read_archive(cursor, from),
-            Cursor::CatchingUp(position)
-                if position >= self.first_position && self.end_position() - position > MAX_LAG / 2 =>
-            {
-                let (output, position) = self.read_batch(position);
-                *cursor = Cursor::CatchingUp(position);
-                output
-            }
-            Cursor::CatchingUp(position) => {
-                *cursor = Cursor::Live(position);
-                self.read_next(cursor, now)
-            }
-            Cursor::AwaitingSyncPoint { from, min_sync_point } => match self.sync_points.back().copied() {
-                Some(sync_point) if sync_point >= min_sync_point => self.skip_to(cursor, from, sync_point),
-                Some(_) | None => StreamRead::NeedsRound,
-            },
-            Cursor::Live(position) if position < self.first_position || self.end_position() - position > MAX_LAG => {
-                // Require a recent sync point, or the observer would exceed `MAX_LAG` again right away.
-                let min_sync_point = self.end_position().saturating_sub(MAX_LAG / 2).max(position + 1);
-                *cursor = Cursor::AwaitingSyncPoint { from: position, min_sync_point };
-                self.read_next(cursor, now)
-            }
-            Cursor::Live(position) => {
-                let (output, position) = self.read_batch(position);
-                *cursor = Cursor::Live(position);
-                output
-            }
-        }
-    }
-
-    /// Makes the observer skip ahead to the next sync point at or after the current end of the stream.
-    pub(crate) fn skip_ahead(&self, cursor: &mut Cursor) {
-        if let Cursor::Live(from) | Cursor::CatchingUp(from) | Cursor::InArchive(from) = *cursor {
-            *cursor = Cursor::AwaitingSyncPoint { from, min_sync_point: self.end_position() };
-        }
-    }
-
-    /// Reads the archive from position `from`. The cursor moves on to the ring buffer at the oldest sync point.
-    fn read_archive(&self, cursor: &mut Cursor, from: u64) -> StreamRead {
-        let Some(&sync_point) = self.sync_points.front() else { return StreamRead::NeedsRound };
-        let read = self.archive.read(from, sync_point, self.time_at(sync_point));
-        *cursor = if read.next_position < sync_point {
-            Cursor::InArchive(read.next_position)
-        } else {
-            Cursor::CatchingUp(read.next_position)
-        };
-        StreamRead::Archived(read)
-    }
-
-    fn skip_to(&self, cursor: &mut Cursor, from: u64, sync_point: u64) -> StreamRead {
-        *cursor = Cursor::Live(sync_point);
-        StreamRead::Skipped { at: self.time_at(sync_point), missing: sync_point.saturating_sub(from) }
-    }
-
-    fn time_at(&self, sync_point: u64) -> Time {
-        self.record_at(sync_point).or_else(|| self.records.back()).map_or(Time(0), |entry| entry.at)
-    }
-
-    fn record_at(&self, position: u64) -> Option<&Entry> {
-        let offset = position.checked_sub(self.first_position)?;
-        self.records.get(usize::try_from(offset).ok()?)
-    }
-
-    /// Returns the records from position `from` that fit in one frame, and the position after them.
-    fn read_batch(&self, from: u64) -> (StreamRead, u64) {
-        let mut batch = RecordBatch::default();
-        let mut position = from;
-        while let Some(entry) = self.record_at(position) {
-            if !batch.push(&entry.bytes) {
-                if batch.is_empty() {
-                    // Skip a record that is too large to fit in any batch.
-                    position += 1;
-                }
+    /// The oldest block from which a viewer reaches the present quickly. It begins a segment, or it is at `position`.
+    /// `None` means that the viewer needs a new segment.
+    ///
+    /// A segment stays eligible until it has more records than states. So however many viewers there are, the rounds
+    /// that they cause at most double the stream.
+    pub(crate) fn entry_point(&self, position: u64) -> Option<&Block> {
+        let mut entry = None;
+        let mut bytes = 0;
+        let mut state_bytes = 0;
+        let mut next_position = None;
+        for block in self.blocks_from(position).rev() {
+            if next_position.replace(block.positions.start).is_some_and(|next| next != block.positions.end) {
                 break;
             }
-            position += 1;
-        }
-        let output = if batch.is_empty() { StreamRead::Nothing } else { StreamRead::Records(batch) };
-        (output, position)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use quorumscope_core::record::Body;
-    use quorumscope_core::types::{MonoTime, NodeId, RecordId};
-    use quorumscope_core::wire::Frame;
-    use std::time::Duration;
-
-    fn push_record(stream: &mut Stream, at: Time, body: Body) {
-        let id = RecordId { origin: NodeId(1), sequence: stream.end_position() + 1 };
-        stream.push(&Record {
-            id,
-            cause: None,
-            at,
-            node: Some(NodeId(1)),
-            mono: MonoTime(0),
-            body,
-            evaluations: Vec::new(),
-        });
-    }
-
-    /// Appends routine records, a millisecond apart.
-    fn push_routine_records(stream: &mut Stream, count: u64) {
-        for _ in 0..count {
-            push_record(stream, Time(stream.end_position() * 1_000), Body::DeadlineReached);
-        }
-    }
-
-    fn sequence_numbers(output: StreamRead) -> Vec<u64> {
-        let StreamRead::Records(batch) = output else { panic!("records, not {output:?}") };
-        let Ok(Frame::Records(records)) = Frame::decode(&batch.finish(Time(0))) else { panic!("a batch") };
-        records.records.iter().map(|record| record.id.sequence).collect()
-    }
-
-    fn members() -> BTreeSet<Role> {
-        BTreeSet::from([Role::Node(NodeId(1)), Role::Host])
-    }
-
-    #[test]
-    fn early_observer_gets_every_record_once() {
-        let mut stream = Stream::new();
-        let now = Instant::now();
-        let mut cursor = Cursor::New;
-        push_routine_records(&mut stream, 2);
-        assert!(matches!(stream.read_next(&mut cursor, now), StreamRead::Archived(read) if read.missing == 0));
-        assert_eq!(sequence_numbers(stream.read_next(&mut cursor, now)), [1, 2]);
-        assert!(matches!(stream.read_next(&mut cursor, now), StreamRead::Nothing));
-        push_routine_records(&mut stream, 1);
-        assert_eq!(sequence_numbers(stream.read_next(&mut cursor, now)), [3]);
-    }
-
-    #[test]
-    fn full_ring_evicts_oldest_after_resync() {
-        let mut stream = Stream::new();
-        let now = Instant::now();
-        push_routine_records(&mut stream, MAX_RECORDS as u64 / 2 + 1);
-        assert!(stream.is_round_due());
-        let number = stream.begin_round(members(), now).expect("no round is in progress");
-        assert!(!stream.is_round_due());
-        stream.on_response(Role::Host, number, now);
-        stream.on_response(Role::Node(NodeId(1)), number, now);
-        push_routine_records(&mut stream, MAX_RECORDS as u64 - 1);
-        assert_eq!(stream.records.len(), MAX_RECORDS);
-
-        let mut late_cursor = Cursor::New;
-        let StreamRead::Archived(read) = stream.read_next(&mut late_cursor, now) else {
-            panic!("an archived segment remains")
-        };
-        assert_eq!(read.missing, MAX_RECORDS as u64 / 2 + 1);
-        assert_eq!(
-            sequence_numbers(stream.read_next(&mut late_cursor, now)).len(),
-            MAX_RECORDS - 1,
-            "a lagging viewer loses nothing"
-        );
-    }
-
-    /// The fault keeps its timestamp, and every other record is either delivered or counted as missing.
-    #[test]
-    fn late_observer_gets_archived_fault() {
-        let mut stream = Stream::new();
-        let now = Instant::now();
-        let fault_position = 20_000;
-        while stream.end_position() < 3 * MAX_RECORDS as u64 {
-            if stream.end_position() == fault_position {
-                push_record(&mut stream, Time(fault_position * 1_000), Body::Paused);
+            if block.has_state && entry.is_none() {
+                state_bytes += block.bytes.len();
+            } else {
+                bytes += block.bytes.len();
             }
-            push_routine_records(&mut stream, 1);
-            if stream.is_round_due() {
-                stream.begin_round(BTreeSet::new(), now);
+            let is_start = block.begins_segment || block.positions.start == position;
+            let limit = if entry.is_none() { ENTRY_BYTES.max(state_bytes) } else { ENTRY_BYTES };
+            if is_start && bytes > limit {
+                break;
+            }
+            if is_start {
+                entry = Some(block);
             }
         }
-
-        assert!(stream.first_position > fault_position);
-        let mut late_cursor = Cursor::New;
-        let mut archived = Vec::new();
-        let mut record_count = 0;
-        loop {
-            match stream.read_next(&mut late_cursor, now) {
-                StreamRead::Archived(read) => {
-                    record_count += read.missing + read.records.len() as u64;
-                    archived.extend(read.records);
-                }
-                StreamRead::Nothing => break,
-                output => record_count += sequence_numbers(output).len() as u64,
-            }
-        }
-
-        assert_eq!(record_count, stream.end_position());
-        let key_event_times: Vec<Time> =
-            archived.iter().filter(|entry| entry.retention == Retention::KeyEvent).map(|entry| entry.at).collect();
-        assert_eq!(key_event_times, [Time(fault_position * 1_000)]);
-        assert_eq!(archived.len(), 1_501, "1 s before and 0.5 s after");
-    }
-
-    #[test]
-    fn slow_observer_skips_to_next_sync_point() {
-        let mut stream = Stream::new();
-        let now = Instant::now();
-        let mut slow_cursor = Cursor::Live(0);
-        push_routine_records(&mut stream, MAX_LAG + 5);
-        assert!(matches!(stream.read_next(&mut slow_cursor, now), StreamRead::NeedsRound));
-        let number = stream.begin_round(members(), now).expect("no round is in progress");
-        stream.on_response(Role::Host, number, now);
-        assert!(
-            matches!(stream.read_next(&mut slow_cursor, now), StreamRead::NeedsRound),
-            "one node has not responded"
-        );
-        push_routine_records(&mut stream, 1);
-        stream.on_left(Role::Node(NodeId(1)), now);
-        assert!(
-            matches!(stream.read_next(&mut slow_cursor, now), StreamRead::Skipped { missing, .. } if missing == MAX_LAG + 5)
-        );
-        assert_eq!(sequence_numbers(stream.read_next(&mut slow_cursor, now)), [MAX_LAG + 6]);
-    }
-
-    #[test]
-    fn observer_within_max_lag_never_skips() {
-        let mut stream = Stream::new();
-        let now = Instant::now();
-        let mut cursor = Cursor::Live(0);
-        for _ in 0..10 {
-            push_routine_records(&mut stream, MAX_LAG);
-            assert_eq!(sequence_numbers(stream.read_next(&mut cursor, now)).len() as u64, MAX_LAG);
-        }
-    }
-
-    #[test]
-    fn resync_times_out_on_silent_member() {
-        let mut stream = Stream::new();
-        let now = Instant::now();
-        let mut slow_cursor = Cursor::Live(0);
-        push_routine_records(&mut stream, MAX_LAG + 1);
-        assert!(matches!(stream.read_next(&mut slow_cursor, now), StreamRead::NeedsRound));
-        stream.begin_round(members(), now);
-        let later = now + ROUND_TIMEOUT + Duration::from_millis(1);
-        assert!(matches!(stream.read_next(&mut slow_cursor, later), StreamRead::Skipped { .. }));
+        entry
     }
 }

@@ -1,6 +1,7 @@
 //! Room names and access tokens.
 
 use quorumscope_core::wire::Role;
+use sha2::{Digest as _, Sha256};
 use subtle::ConstantTimeEq as _;
 
 /// A room's name and access tokens.
@@ -33,6 +34,17 @@ impl core::fmt::Debug for Tokens {
 }
 
 impl Tokens {
+    /// Derives the other tokens from the nodes' token, so that a link lasts as long as that token. None of them reveals
+    /// another.
+    #[must_use]
+    pub fn derived_from(node: String) -> Self {
+        let derive = |role: &str| {
+            let digest = Sha256::digest(format!("quorumscope relay {role} {node}"));
+            digest.iter().take(16).map(|byte| format!("{byte:02x}")).collect()
+        };
+        Self { observer: derive("observer"), controller: derive("controller"), host: derive("host"), node }
+    }
+
     /// Returns whether `token` is the token for `role`, using a constant-time comparison.
     pub(crate) fn verify(&self, role: Role, token: &str) -> bool {
         let secret = match role {

@@ -58,7 +58,13 @@ export const test = playwright.test.extend({
   page: async ({ page }, use) => {
     await page.addInitScript(trackRenders);
     await use(record(page));
-    expect(page.messages, "console output").toEqual([]);
+    // Live reconnects once a test has stopped its server, and the browser logs each attempt.
+    const isRetry = (text) =>
+      /^WebSocket connection to '.*\/(live|desk)' failed: .*(ERR_CONNECTION_|closed before)/.test(text);
+    expect(
+      page.messages.filter((text) => !isRetry(text)),
+      "console output",
+    ).toEqual([]);
   },
 
   /** The page object. It loads the page from `server`. */

@@ -25,7 +25,7 @@ for (const [protocol, size, ruleName] of [
       // A Byzantine replica suspects its primary only while a request waits.
       const survivor = Object.keys(nodes).find((id) => id !== old.id);
       await whileDepositing(nodes[survivor], ["bob 2"], () => lab.untilCommitted("bob +2", size - 1));
-      await lab.expectStatus(old.id, "crashed");
+      await lab.expectStatus(old.id, "unknown");
       expect((await lab.leader(old.id)).term).toBeGreaterThan(old.term);
       await lab.checkScreen("new leader");
 

@@ -82,6 +82,6 @@ test("a stopped cluster shows as offline, without actions", async ({ cluster, la
   await cluster.stop();
   await expect(page.getByTestId("live")).toContainText("offline");
   await expect(page.getByTestId(/^(menu-crash|menu-more|menu-partition|propose-set)$/)).toHaveCount(0);
-  await expect(lab.hint).toHaveText(/^\s*The connection ended at /);
+  await expect(lab.hint).toHaveText(/^\s*The connection to the relay was lost at /);
   await lab.checkScreen("offline");
 });

@@ -149,7 +149,7 @@ for (const [protocol, count] of Object.entries({ raft: 3, pbft: 4 })) {
     await untilInLogs(page, "four", count);
 
     await press(page, "open-events");
-    const events = ["x = one", `${old.node} left the relay`, "x = two", "x = three", "healed", `${old.node} install`];
+    const events = ["x = one", `${old.node} crashed`, "x = two", "x = three", "healed", `${old.node} install`];
     const times = [];
     for (const text of events) times.push(await timeOf(page, text));
     console.log(events.map((text, at) => `${text}: ${times[at]} s`).join(", "));

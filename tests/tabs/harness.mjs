@@ -39,7 +39,7 @@ export async function until(what, attempt) {
   throw new Error(`${what}: ${last}`);
 }
 
-function installed(...names) {
+export function installed(...names) {
   const dirs = [...process.env.PATH.split(delimiter), "/usr/sbin"];
   const found = names.flatMap((name) => dirs.map((dir) => join(dir, name))).find(existsSync);
   if (!found) throw new Error(`${names[0]} is not installed; ./test tabs installs it`);
@@ -162,7 +162,8 @@ export class Site {
   /** Starts `quorumscope serve` and connects as the presenter. `room()` returns the latest room state. */
   async serve(words, { port, env } = {}) {
     port ??= await freePort();
-    const lan = words.includes("--relay") ? [] : ["--public-url", `http://lan.test:${port}`];
+    const lan =
+      words.includes("--public-url") || words.includes("--relay") ? [] : ["--public-url", `http://lan.test:${port}`];
     const server = this.start(
       BINARY,
       ["serve", "--listen", `127.0.0.1:${port}`, "--web-dir", DIST, ...lan, ...words],
@@ -201,7 +202,7 @@ export class Site {
       appendFileSync(config(id), `\n[relay]\nurl = "ws://127.0.0.1:${port}/peer"\ntoken_file = "${this.token}"\n`);
     // Browsers and unoptimised nodes share two cores.
     const env = { QUORUMSCOPE_CONSENSUS_PROFILE: "wan", QUORUMSCOPE_NODE_ALLOW_FAULTS: "true" };
-    const outside = relay ? ["--relay", relay.url, "--public-url", publicUrl] : [];
+    const outside = [...(relay ? ["--relay", relay.url] : []), ...(publicUrl ? ["--public-url", publicUrl] : [])];
     const host = await this.serve(["--watch", config(1), "--tabs", join(this.dir, "host.json"), ...outside], {
       port,
       env,

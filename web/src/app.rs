@@ -4,7 +4,7 @@
 //! only during playback. `shell` connects the header and the tool bar, and `stage` the pictures of a run. Each feature
 //! adds its own methods to `App` in its module `app`.
 
-use quorumscope_core::types::RecordId;
+use quorumscope_core::types::{RecordId, Time};
 use web_sys::Element;
 use yew::prelude::*;
 
@@ -505,8 +505,11 @@ impl App {
         let following = if run.is_live() && !run.is_disconnected() { Some(player.playback.following) } else { None };
         let by_steps =
             (self.model.is_laboratory() && player.has_steps() && !run.is_live()).then(|| player.plays_by_steps());
+        // The run's time already has the milliseconds.
+        let time_of_day = run.cursor.view.time_of_day(Time(run.cursor.time.whole_micros()));
+        let time_of_day = time_of_day.and_then(|text| Some(text.split_once('.')?.0.to_owned()));
         html! {
-            <TimelineBar second_run={self.second_lane()} marks={run.cursor.marks.clone()} hits={player.events.hits().or(stage_times)}
+            <TimelineBar {time_of_day} second_run={self.second_lane()} marks={run.cursor.marks.clone()} hits={player.events.hits().or(stage_times)}
                 protocol={run.cursor.view.protocol_name()} time={run.cursor.time} position={run.cursor.position} time_window={player.timeline_window()} zoomable=true
                 width={self.timeline_width} playing={player.playback.playing} {following} speed={player.playback.speed} {by_steps}
                 strip={self.timeline_ref.clone()} on_action={self.on_action.clone()} />

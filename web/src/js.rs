@@ -8,6 +8,7 @@ use std::rc::Rc;
 
 use wasm_bindgen::JsCast;
 use wasm_bindgen::prelude::*;
+use wasm_bindgen_futures::JsFuture;
 use web_sys::{
     Element, Event, HtmlElement, KeyboardEvent, PointerEvent, ScrollIntoViewOptions, ScrollLogicalPosition, Window,
 };
@@ -155,11 +156,23 @@ pub fn current_url() -> String {
     window().and_then(|window| window.location().href().ok()).unwrap_or_default()
 }
 
-/// The page's host and port, and whether it uses HTTPS.
+/// The absolute URL of `path`, which is relative to the page.
 #[must_use]
-pub fn host() -> Option<(String, bool)> {
-    let location = window()?.location();
-    Some((location.host().ok()?, location.protocol().ok()? == "https:"))
+pub fn resolve_url(path: &str) -> Option<String> {
+    Some(web_sys::Url::new_with_base(path, &current_url()).ok()?.href())
+}
+
+/// Posts an empty request to `path`, and calls back with the response's text if its status is 403.
+pub fn read_rejection(path: &'static str, on_done: impl FnOnce(Option<String>) + 'static) {
+    let post = async move || {
+        let options = web_sys::RequestInit::new();
+        options.set_method("POST");
+        let response = JsFuture::from(window()?.fetch_with_str_and_init(path, &options)).await.ok()?;
+        let response =
+            Some(response.unchecked_into::<web_sys::Response>()).filter(|response| response.status() == 403)?;
+        JsFuture::from(response.text().ok()?).await.ok()?.as_string()
+    };
+    wasm_bindgen_futures::spawn_local(async move { on_done(post().await) });
 }
 
 /// The clipboard. There is none over plain HTTP from another machine.
@@ -172,7 +185,7 @@ fn clipboard() -> Option<web_sys::Clipboard> {
 pub fn copy_to_clipboard(text: String, on_done: impl FnOnce(bool) + 'static) {
     match clipboard() {
         Some(clipboard) => wasm_bindgen_futures::spawn_local(async move {
-            on_done(wasm_bindgen_futures::JsFuture::from(clipboard.write_text(&text)).await.is_ok());
+            on_done(JsFuture::from(clipboard.write_text(&text)).await.is_ok());
         }),
         None => on_done(false),
     }

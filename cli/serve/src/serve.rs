@@ -207,8 +207,7 @@ async fn serve(arguments: &Serve) -> Result<(), ServeError> {
         (None, Some(file)) => read_token(file).map_err(ServeError::Input)?,
         (None, None) => random_token()?,
     };
-    let tokens =
-        Tokens { node: node_token, observer: random_token()?, controller: random_token()?, host: random_token()? };
+    let tokens = Tokens::derived_from(node_token);
     let tab_options = &arguments.tabs;
     let data = arguments.data.as_deref();
     let relay_token = relay_token(tab_options, watched.as_ref().map(|config| (config, &tokens)))?;
@@ -420,6 +419,7 @@ pub fn reachable_address(listen_address: SocketAddr) -> SocketAddr {
 fn print_links(address: SocketAddr, tokens: &Tokens, invitation: Option<&str>, description: &str) {
     println!("page          http://{address}/");
     println!("live cluster  http://{address}/#live={ROOM}&token={}", tokens.controller);
+    println!("read-only     http://{address}/#live={ROOM}&token={}", tokens.observer);
     if let Some(link) = invitation {
         println!("invitation    {link}");
     }

@@ -169,7 +169,7 @@ impl Processes {
         if !self.running.is_empty()
             && let Some(view) = view
         {
-            print_line(&format!("\nlive cluster  {}", view.link));
+            print_line(&format!("\nlive cluster  {}\nread-only     {}", view.link, view.read_only_link));
             self.serve_page(view, &files).await;
         }
 

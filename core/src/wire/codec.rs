@@ -55,7 +55,7 @@ impl Frame {
 
     fn check_lengths(&self) -> Result<(), WireError> {
         match self {
-            Self::Hello(Hello { room, token, .. }) => {
+            Self::Hello(Hello { room, token, .. }) | Self::Rejoin { hello: Hello { room, token, .. }, .. } => {
                 check_length("a room name", room.len(), MAX_NAME_BYTES)?;
                 check_length("a token", token.len(), MAX_NAME_BYTES)
             }
@@ -69,7 +69,12 @@ impl Frame {
             Self::Command { command, .. } => check_command(command),
             Self::Done { problem: Some(problem), .. } | Self::Problem(problem) => check_problem(problem),
             Self::Links { cut } => check_length("a list of cut links", cut.len(), MAX_LINKS),
+            Self::ProbeReply { unconnected, .. } => check_length("a list of nodes", unconnected.len(), MAX_MEMBERS),
             Self::Welcome(_)
+            | Self::Block(_)
+            | Self::Filled(_)
+            | Self::Lag(_)
+            | Self::Probe { .. }
             | Self::Peer(_)
             | Self::Answer(_)
             | Self::Returned { .. }
@@ -163,7 +168,7 @@ pub fn decode_message(bytes: &[u8]) -> Result<AnyMessage, WireError> {
     decode_exact(bytes)
 }
 
-/// Builds a frame from already encoded records, so that a relay encodes each record only once for all observers.
+/// Builds a frame from already encoded records, and keeps it within the size limit.
 #[derive(Clone, Debug, Default)]
 pub struct RecordBatch {
     count: u64,
@@ -175,12 +180,6 @@ impl RecordBatch {
     #[must_use]
     pub fn encode(record: &Record) -> Bytes {
         postcard::to_allocvec(record).expect("encoding into a Vec cannot fail").into()
-    }
-
-    /// The inverse of [`RecordBatch::encode`]. Returns `None` for other bytes.
-    #[must_use]
-    pub fn decode(encoded: &[u8]) -> Option<Record> {
-        postcard::from_bytes(encoded).ok()
     }
 
     /// Encodes records in order, split into as many frames as the size limit requires.

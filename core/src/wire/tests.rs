@@ -167,6 +167,20 @@ fn sample_frames() -> Vec<Frame> {
         Frame::Joined(NodeId(1)),
         Frame::Left(NodeId(1)),
         Frame::Problem(ErrorCode::TooFast.with_message("slow down")),
+        Frame::Block(crate::wire::BlockPiece {
+            gap: Some(id),
+            next_position: Some(7),
+            sent: Time(6),
+            bytes: vec![1, 2].into(),
+        }),
+        Frame::Filled(id),
+        Frame::Lag(crate::types::TimeDelta(300)),
+        Frame::Probe { sent: Time(6), received_bytes: 9, is_delayed: true },
+        Frame::ProbeReply { sent: Time(6), at: Time(7), unconnected: vec![NodeId(2)] },
+        Frame::Rejoin {
+            hello: Hello { role: Role::Observer, room: "demo".into(), token: "secret".into(), cluster: None },
+            position: 7,
+        },
     ]
 }
 

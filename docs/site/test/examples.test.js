@@ -33,7 +33,11 @@ function isTestedElsewhere(path, { section, language }) {
   const isCompiled = language === "rust" && RUST_GUIDES.includes(path);
   // `./test template template-browser template-native` runs these commands.
   const isTemplate = path === "docs/how-to/headless.md" && language === "sh";
-  return isRecipe || isCompiled || isTemplate || `${path} ${language}` === "docs/reference/scenarios.md toml";
+  // tests/tabs/nginx.test.mjs runs this configuration.
+  const isProxy = path === "docs/how-to/watch-native-nodes.md" && language === "nginx";
+  return (
+    isRecipe || isCompiled || isTemplate || isProxy || `${path} ${language}` === "docs/reference/scenarios.md toml"
+  );
 }
 
 /** Searches can run for minutes, so they are limited to one seed or one second. */

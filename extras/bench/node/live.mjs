@@ -1,6 +1,6 @@
-// node extras/bench/node/live.mjs [--protocol raft] [--rate 1000] [--seconds 60] [--value-bytes 6]
+// node extras/bench/node/live.mjs [--protocol raft] [--rate 1000] [--seconds 60] [--value-bytes 6] [--faults 0]
 // Measures the live view against separate daemons: how long a leader change and a snapshot transfer stay on the screen,
-// and the view's lag, memory and history under load. Exits with 1 if a target is missed.
+// and the view's lag, memory and history under load. Each fault kills and restarts a follower. Exits with 1 if a target is missed.
 // QUORUMSCOPE_BIN and QUORUMSCOPE_PAGE choose the builds, which should be optimised.
 import { spawn } from "node:child_process";
 import { randomBytes } from "node:crypto";
@@ -27,6 +27,7 @@ const { values: options } = parseArgs({
     rate: { type: "string", default: "1000" },
     seconds: { type: "string", default: "60" },
     "value-bytes": { type: "string", default: "6" },
+    faults: { type: "string", default: "0" },
     port: { type: "string", default: "7900" },
   },
 });
@@ -112,6 +113,28 @@ async function load(write, seconds) {
   return succeeded;
 }
 
+/** Goes to each crash in the event list, and returns the number of those at which the picture and the debugger open. */
+async function openCrashes(page) {
+  await page.getByTestId("open-events").dispatchEvent("click");
+  await page.getByTestId("event-filter").fill("crashed");
+  const rows = page.locator("[data-testid=event-list] li", { hasText: /n\d crashed/ });
+  // The list is indexed in chunks.
+  await page
+    .getByTestId("event-count")
+    .filter({ hasNotText: /search/i })
+    .waitFor({ timeout: 600_000 });
+  let opened = 0;
+  for (const row of await rows.all()) {
+    await row.dispatchEvent("click");
+    await page.locator(".ring [data-status=crashed]").waitFor();
+    opened += await page
+      .locator(".ring [data-role=leader][data-status=up], .ring [data-role=follower][data-status=up]")
+      .first()
+      .isVisible();
+  }
+  return opened;
+}
+
 async function measure(page, protocol, write) {
   const leader = () => page.locator(".ring [data-role=leader][data-status=up]").first().getAttribute("data-node");
   const act = async (node, action) => {
@@ -147,12 +170,24 @@ async function measure(page, protocol, write) {
   await page.evaluate(() => Object.assign(window.probe, { lag: 0, frames: 0, sampled: false }));
   const start = performance.now();
   const memory = [];
+  const injecting = (async () => {
+    const follower = next === "n1" ? "n2" : "n1";
+    for (let fault = 0; fault < options.faults; fault++) {
+      await sleep(start + ((fault + 0.5) / options.faults) * options.seconds * 1_000 - performance.now());
+      await act(follower, "crash");
+      await page.locator(`.ring [data-node=${follower}][data-status=crashed]`).waitFor();
+      await act(follower, "restart");
+      await page.locator(`.ring [data-node=${follower}][data-status=up]`).waitFor();
+      await page.keyboard.press("Escape");
+    }
+  })();
   let written = 0;
   for (let quarter = 0; quarter < 4; quarter++) {
     written += await load(() => write(next), options.seconds / 4);
     memory.push(page.evaluate(() => Math.round(window.probe.memory.buffer.byteLength / 1e6)));
   }
   const seconds = (performance.now() - start) / 1_000;
+  await injecting;
   const megabytes = await Promise.all(memory);
   const { lag, frames, sampled } = await page.evaluate(() =>
     new Promise(requestAnimationFrame).then(() => window.probe),
@@ -165,6 +200,13 @@ async function measure(page, protocol, write) {
   const history = await page.getByTestId("timeline").evaluate((strip) => strip.ariaValueMax - strip.ariaValueMin);
   const position = await page.getByTestId("position").textContent();
   console.log(`${protocol}          history: ${Math.round(history)} s, ${position.split(" ").at(-1)} records`);
+  const unbroken = await page.getByTestId("history").textContent();
+  console.log(`${protocol}          the page says: ${unbroken}`);
+  if (options.faults > 0) {
+    // The first crash has preceded the load.
+    const opened = await openCrashes(page);
+    report("crashes that open in the debugger", opened, opened > options.faults);
+  }
   report("sampling is stated", sampled, sampled);
   report("console messages", page.messages.join("; ") || "none", page.messages.length === 0);
 }

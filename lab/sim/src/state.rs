@@ -82,6 +82,8 @@ pub enum Liveness {
     Crashed,
     /// Halted because one of its internal invariants was violated.
     Halted,
+    /// A live node that does not report. It may be running.
+    Unknown,
 }
 
 /// The state of one node.

@@ -11,12 +11,13 @@ use std::sync::Arc;
 use quorumscope_core::entry::Entry;
 use quorumscope_core::event::Event;
 use quorumscope_core::record::{
-    AnyHard, Body, ConditionKind, EarlyAckOutcome, Endpoint, Names, NodeState, NodeStatus, Record, Verdict, Zone,
+    AnyHard, Body, ConditionKind, EarlyAckOutcome, Endpoint, Names, NodeState, NodeStatus, Record, Reporting, Verdict,
+    Zone,
 };
 use quorumscope_core::snapshot::LogBase;
 use quorumscope_core::storage::Hard as _;
 use quorumscope_core::storage::{Write, apply_to_log};
-use quorumscope_core::types::{ClientId, LogIndex, NodeId, RecordId, RequestNumber, Time, WriteId};
+use quorumscope_core::types::{ClientId, LogIndex, NodeId, RecordId, RequestNumber, Time, TimeDelta, WriteId};
 use quorumscope_lab::sim::{MAX_VIOLATIONS, TRUE_RATE_PPM, choose_copy, record_reply, record_request};
 use quorumscope_lab::state::{
     ClientView, ClockView, Content, ConvictedView, Liveness, MessageView, NodeView, OperationView, ReplyView,
@@ -37,9 +38,19 @@ const MAX_NAMES: usize = 1_024;
 /// The maximum number of zones, and of nodes in one zone. No scenario has more.
 const MAX_ZONED_NODES: usize = 128;
 
+/// A live view stops drawing a message after about this long. Nobody may have reported what became of it.
+const MAX_LIVE_FLIGHT: TimeDelta = TimeDelta::from_secs(5);
+
+/// When a node restates the tail of its log, the view keeps at most this many older entries, and this many bytes of them.
+const MAX_OLDER_ENTRIES: usize = 5_000;
+const MAX_OLDER_BYTES: usize = 512 << 10;
+
 impl View {
     /// Applies one record.
     pub fn fold(&mut self, record: &Record) {
+        if self.start_unix_us.is_some() && record.at.0 / 1_000_000 != self.at.0 / 1_000_000 {
+            self.forget_old_messages(record.at);
+        }
         self.at = record.at;
         self.last = Some(record.id);
         let at = record.at;
@@ -141,6 +152,15 @@ impl View {
                 // The gap may hide deliveries and drops, which would leave messages in flight forever.
                 self.messages.clear();
             }
+            Body::SegmentBegan { unix_us } => {
+                self.start_unix_us = Some(unix_us.saturating_sub(at.0));
+                // The relay restates the nodes that are still late.
+                self.late_nodes.clear();
+                for (_, node) in self.nodes.iter_mut().filter(|(_, node)| node.liveness == Liveness::Down) {
+                    node.liveness = Liveness::Unknown;
+                }
+            }
+            Body::Reporting(reporting) => self.fold_reporting(record.node, *reporting),
             Body::Roster(roster) => self.set_roster(roster),
             Body::Ended => self.ended = true,
             Body::Started { .. }
@@ -169,6 +189,26 @@ impl View {
         if !self.tabs.roster.tabs.is_empty() {
             self.fold_attacks(record);
         }
+    }
+
+    fn fold_reporting(&mut self, id: Option<NodeId>, reporting: Reporting) {
+        let Some((id, node)) = id.and_then(|id| Some((id, self.nodes.get_mut(&id)?))) else { return };
+        self.late_nodes.remove(&id);
+        match reporting {
+            Reporting::Late(delay) => drop(self.late_nodes.insert(id, delay)),
+            // A node that has halted leaves the relay next.
+            Reporting::Disconnected if node.liveness != Liveness::Halted => node.liveness = Liveness::Unknown,
+            Reporting::Disconnected | Reporting::Punctual => {}
+        }
+    }
+
+    fn forget_old_messages(&mut self, now: Time) {
+        let nodes = &self.nodes;
+        let is_paused = |endpoint| matches!(endpoint, Endpoint::Node(id) if nodes.get(&id).is_some_and(|node| node.liveness == Liveness::Paused));
+        // The clocks of a class may run slowly, and its host holds messages back.
+        let is_slowed = !self.tabs.roster.tabs.is_empty();
+        let max_flight = if is_slowed { TimeDelta(12 * MAX_LIVE_FLIGHT.0) } else { MAX_LIVE_FLIGHT };
+        self.messages.retain(|_, message| now - message.departed < max_flight || is_paused(message.to));
     }
 
     /// Adopts the valid names, and the zones as far as they are disjoint sets of this view's nodes.
@@ -204,6 +244,9 @@ impl View {
                 Body::NodeState(state) => self.share_entries(&mut state.log.iter().cloned()),
                 _ => Vec::new(),
             };
+            if matches!(record.body, Body::Crashed { .. }) {
+                self.late_nodes.remove(&id);
+            }
             if let Some(node) = self.nodes.get_mut(&id) {
                 fold_into_node(node, record, entries);
             }
@@ -453,20 +496,21 @@ fn resynchronize(node: &mut NodeView, state: &NodeState, log: Vec<Arc<Entry>>) {
         node.role_at_crash = node.last_role();
         node.commit_at_crash = last_committed_on_disk(&state.log, node.known_commit(), &|index| node.term_at(index));
     }
+    let (base, older_entries) = older_log(node, state);
     node.incarnation = state.incarnation;
     node.new_disk = state.new_disk;
     node.liveness = if state.up { Liveness::Up } else { Liveness::Crashed };
     node.status = state.status.clone();
     node.hard = Some(state.hard.clone());
     node.durable_hard = Some(state.hard.clone());
-    node.base = if state.base.index < LogIndex::MAX { state.base } else { LogBase::NONE };
+    node.base = base;
     node.stored_base = node.base;
     node.snapshot.clone_from(&state.snapshot);
     node.stored_snapshot.clone_from(&state.snapshot);
 
     // Keep the log up to its first gap.
-    node.log.clear();
-    for (previous_index, entry) in (node.base.index.0..).zip(log) {
+    node.log = older_entries;
+    for (previous_index, entry) in (node.last_index().0..).zip(log) {
         if entry.index != LogIndex(previous_index + 1) {
             break;
         }
@@ -481,6 +525,27 @@ fn resynchronize(node: &mut NodeView, state: &NodeState, log: Vec<Arc<Entry>>) {
         node.clock.rate_ppm = TRUE_RATE_PPM;
     }
     update_durable_index(node);
+}
+
+/// The entries before a restated log that the node is known to hold still, and their base.
+fn older_log(node: &NodeView, state: &NodeState) -> (LogBase, Vec<Arc<Entry>>) {
+    let restated_base = if state.base.index < LogIndex::MAX { state.base } else { LogBase::NONE };
+    // Committed entries never change, and only a newer snapshot or a restart can have removed them.
+    let is_unchanged = node.incarnation == state.incarnation
+        && node.snapshot == state.snapshot
+        && node.status.commit >= restated_base.index
+        && node.entry(restated_base.index).is_some_and(|entry| entry.term == restated_base.term);
+    if !is_unchanged {
+        return (restated_base, Vec::new());
+    }
+    let older = &node.log[..(restated_base.index.0 - node.base.index.0) as usize];
+    let mut bytes = 0;
+    let fitting = older.iter().rev().take(MAX_OLDER_ENTRIES).take_while(|entry| {
+        bytes += entry.payload.len();
+        bytes <= MAX_OLDER_BYTES
+    });
+    let (omitted, kept) = older.split_at(older.len() - fitting.count());
+    (omitted.last().map_or(node.base, |entry| LogBase { index: entry.index, term: entry.term }), kept.to_vec())
 }
 
 /// Merges a write's hard state, if any, into the existing one.

@@ -7,11 +7,10 @@ use quorumscope_core::machine::kv::Operation;
 use quorumscope_core::protocols::raft;
 use quorumscope_core::record::{
     AnyHard, AnyMessage, Body, ClientOperation, DropReason, EarlyAckOutcome, Endpoint, Names, OperationResult, Record,
-    StatusChange, Verdict,
+    Reporting, StatusChange, Verdict,
 };
 use quorumscope_core::storage::Write;
 use quorumscope_core::types::{LogIndex, NodeId, RecordId, WriteId};
-use quorumscope_core::wire::RELAY;
 use quorumscope_lab::text::format_nodes;
 
 use crate::causes::{Lookup, MAX_CHAIN_LINKS};
@@ -150,6 +149,7 @@ pub(crate) fn describe(
                 DropReason::SenderCrashed => out
                     .set_reason("{from} crashed before the write that it waited for was on disk")
                     .set_rationale(Rationale(UNSYNCED_WRITES, persistence.section())),
+                DropReason::NoConnection => out.set_reason("{from} has no connection to {to}"),
                 DropReason::Manual => out.set_reason("it was dropped manually"),
             }
         }
@@ -216,8 +216,23 @@ pub(crate) fn describe(
                 ).set_rationale(Rationale(MATCHING_REPLIES, sections.clients)),
             }
         }
-        Body::Crashed { .. } if is_lost_contact(record) => {
-            out.set_sentence("{node} left the relay: it crashed or lost its connection. Its last known log is shown.")
+        Body::Crashed { .. } if record.is_restatement() => out.set_sentence("{node} is still down."),
+        Body::Reporting(Reporting::Disconnected) if record.is_restatement() => {
+            out.set_sentence("{node} still does not report.")
+        }
+        Body::Reporting(Reporting::Disconnected) => out
+            .set_sentence("{node} left the relay. It may have crashed, or only lost that connection.")
+            .set_headline("{node} left the relay"),
+        Body::Reporting(Reporting::Late(delay)) => {
+            bind!(out, millis = delay.0 / 1_000)
+                .set_sentence("{node} takes at least {millis} ms to respond to the relay.");
+            if record.is_restatement() { out } else { out.set_detail_line("the reports of {node} are late") }
+        }
+        Body::Reporting(Reporting::Punctual) => {
+            out.set_sentence("{node} reports to the relay again.").set_detail_line("{node} reports again")
+        }
+        Body::SegmentBegan { .. } => {
+            out.set_sentence("A segment of the recording begins. The nodes restate their state.")
         }
         Body::Crashed { survived } => {
             if let Some(write_id) = survived {
@@ -227,12 +242,12 @@ pub(crate) fn describe(
                 .set_headline("{node} crashed")
                 .set_rationale(Rationale(UNSYNCED_WRITES, persistence.section()))
         }
-        Body::Paused if is_restatement(record) => out.set_sentence("{node} is still paused."),
-        Body::LinksCut { cut } if is_restatement(record) => {
+        Body::Paused if record.is_restatement() => out.set_sentence("{node} is still paused."),
+        Body::LinksCut { cut } if record.is_restatement() => {
             bind!(out, links = describe_cut_links(cut, &initial_nodes(record, lookup), names))
                 .set_sentence("{links}, at an earlier time.")
         }
-        Body::ClockChanged { .. } if is_restatement(record) => out.set_sentence("{node} reported its clock."),
+        Body::ClockChanged { .. } if record.is_restatement() => out.set_sentence("{node} reported its clock."),
         Body::Paused => out.set_sentence("{node} was paused.").set_headline("{node} paused"),
         Body::Resumed => out.set_sentence("{node} resumed.").set_headline("{node} resumed"),
         Body::LinksCut { cut } => bind!(out, links = describe_cut_links(cut, &initial_nodes(record, lookup), names))
@@ -304,16 +319,6 @@ pub(crate) fn describe(
         }
     };
     description
-}
-
-/// Whether a record only repeats a condition for a viewer that joins late. Its cause is then an earlier record.
-pub(crate) fn is_restatement(record: &Record) -> bool {
-    record.cause.is_some() && matches!(record.body, Body::LinksCut { .. } | Body::Paused | Body::ClockChanged { .. })
-}
-
-/// Whether a crash record comes from the relay, which cannot distinguish a crash from a lost connection.
-pub(crate) fn is_lost_contact(record: &Record) -> bool {
-    record.id.origin == RELAY
 }
 
 /// Whether a record sends Raft's RequestVote, or the reply to it.

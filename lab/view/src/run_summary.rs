@@ -403,6 +403,7 @@ fn is_about_nodes(record: &Record) -> bool {
             | Body::Event(_)
             | Body::Status(_)
             | Body::Crashed { .. }
+            | Body::Reporting(_)
             | Body::Halted { .. }
             | Body::Paused
             | Body::Resumed

@@ -139,18 +139,19 @@ impl View {
             Liveness::Up if self.is_abstaining(voter_view) => Some(Obstacle::NewDisk),
             Liveness::Up if self.is_disk_hung(voter_view) => Some(Obstacle::DiskHangs),
             // An unavailable node counts as cut off from every voter.
-            Liveness::Up
-                if peer_view.liveness != Liveness::Up
+            Liveness::Up | Liveness::Unknown
+                if !matches!(peer_view.liveness, Liveness::Up | Liveness::Unknown)
                     || self.is_abstaining(peer_view)
                     || self.is_disk_hung(peer_view) =>
             {
                 Some(Obstacle::CutOff)
             }
-            Liveness::Up if is_cut(peer, voter) || is_cut(voter, peer) => Some(Obstacle::CutOff),
+            Liveness::Up | Liveness::Unknown if is_cut(peer, voter) || is_cut(voter, peer) => Some(Obstacle::CutOff),
             Liveness::Up if !self.is_leader(peer_view) && rejects_log(voter_view, peer_view) => {
                 Some(Obstacle::NewerLog)
             }
-            Liveness::Up => None,
+            // Nothing shows that a node which does not report is unavailable.
+            Liveness::Up | Liveness::Unknown => None,
         }
     }
 

@@ -2,8 +2,11 @@
 //!
 //! A timeline holds records and periodic copies of the whole view (keyframes). The view at any position is computed by
 //! folding records onto the previous keyframe. A [compressed](Timeline::compressed) timeline holds only its newest
-//! records as they are, and the others in an `archive`. Memory is bounded: beyond [`MAX_RECORDS`] the oldest segment is
+//! records as they are, and the others in an `archive`. Memory is bounded: beyond [`MAX_RECORDS`] the oldest records are
 //! dropped, and the remainder starts with a gap that counts the missing records.
+//!
+//! A live stream consists of segments, which restate the nodes. An older segment has only one small keyframe, and the
+//! timeline's owner can [replace it with a gap](Timeline::replace_with_gap).
 //!
 //! Positions count from the oldest retained record: the view at position `p` has the first `p` records folded. Read
 //! `causes` next.
@@ -11,6 +14,7 @@
 mod archive;
 mod encoded;
 mod reader;
+mod segments;
 #[cfg(test)]
 mod tests;
 
@@ -19,7 +23,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use quorumscope_core::event::Event;
-use quorumscope_core::record::{Body, Detail, Names, Record, Role};
+use quorumscope_core::record::{Body, Detail, Names, Record, Reporting, Role};
 use quorumscope_core::replica::epoch;
 use quorumscope_core::types::{LogIndex, NodeId, RecordId, Term, Time};
 use quorumscope_lab::protocols::ProtocolName;
@@ -32,13 +36,12 @@ pub use reader::Reader;
 
 use crate::View;
 use crate::event_text::{Description, Succession};
-use crate::record_text::is_restatement;
 
 /// The maximum number of retained records. A compressed record takes about 50 bytes with its share of the keyframes.
 pub const MAX_RECORDS: u64 = 4_000_000;
 
 /// The number of records dropped at once when there are too many.
-const SEGMENT_RECORDS: usize = 262_144;
+const DROPPED_RECORDS: usize = 262_144;
 
 /// The minimum number of records between two keyframes.
 const MIN_KEYFRAME_SPACING: usize = 256;
@@ -46,11 +49,8 @@ const MIN_KEYFRAME_SPACING: usize = 256;
 /// The same for a compressed timeline, whose keyframes would otherwise take more memory than its records.
 const MIN_COMPRESSED_KEYFRAME_SPACING: usize = 4_096;
 
-/// The same for the older keyframes, after [`Timeline::thin_out_keyframes`].
-const MIN_THINNED_KEYFRAME_SPACING: usize = 16_384;
-
-/// The number of recent keyframes that [`Timeline::thin_out_keyframes`] keeps.
-const RECENT_KEYFRAMES: usize = 32;
+/// The newest segments of a live stream keep all their keyframes, so that playback near the present stays smooth.
+const RECENT_SEGMENTS: usize = 2;
 
 /// Keyframes are at least `clone_cost(view) / CLONE_COST_PER_RECORD` records apart, which amortizes the cost of cloning
 /// a view.
@@ -140,12 +140,36 @@ struct Duplicate {
     run_position: u64,
 }
 
+/// A copy of the view, from which a seek can fold.
+#[derive(Clone, Debug, Default)]
+struct Keyframe {
+    position: usize,
+    view: View,
+    /// The first position for which this keyframe yields the right view. Until then, it may lack the nodes' states.
+    valid_from: usize,
+    /// `Some` at the start of a live stream's segment, until the keyframe has been stripped.
+    segment: Option<segments::Restatements>,
+    /// Whether a segment of a live stream starts here.
+    begins_segment: bool,
+}
+
+impl Keyframe {
+    fn new(position: usize, view: View) -> Self {
+        Self { position, view, valid_from: position, segment: None, begins_segment: false }
+    }
+
+    fn move_back(&mut self, count: usize) {
+        self.position -= count;
+        self.valid_from -= count;
+    }
+}
+
 /// Receives a new record's position in the whole run, which includes the dropped records, the record, and the view
 /// before it.
 pub type Observer<'a> = dyn FnMut(u64, &Record, &View) + 'a;
 
 /// The records of a run, with keyframes for seeking.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Timeline {
     /// The records before `recent`, if the timeline is compressed.
     archive: Option<Box<dyn Archive>>,
@@ -156,7 +180,7 @@ pub struct Timeline {
     /// The time of the first retained record.
     start_time: Time,
     /// Views at ascending positions, starting at 0.
-    keyframes: Vec<(usize, View)>,
+    keyframes: Vec<Keyframe>,
     /// The view at the end.
     end_view: View,
     /// The marks, in order.
@@ -193,7 +217,7 @@ impl Timeline {
     /// The view before the first retained record.
     #[must_use]
     pub fn start_view(&self) -> &View {
-        self.keyframes.first().map_or(&self.end_view, |(_, view)| view)
+        self.keyframes.first().map_or(&self.end_view, |keyframe| &keyframe.view)
     }
 
     /// The view after the last record.
@@ -226,7 +250,7 @@ impl Timeline {
         self.start_time
     }
 
-    /// The number of old records that have been dropped.
+    /// The number of old records that have been dropped. A record's *position in the run* adds it to its position.
     #[must_use]
     pub fn dropped(&self) -> u64 {
         self.dropped
@@ -257,20 +281,25 @@ impl Timeline {
 
     fn limit_memory(&mut self) {
         while self.len() > MAX_RECORDS {
-            self.drop_oldest(SEGMENT_RECORDS);
+            self.drop_oldest(DROPPED_RECORDS);
         }
         self.release_unused();
     }
 
     fn add_record(&mut self, record: Record, encoding: Option<&[u8]>) {
-        let last_keyframe = self.keyframes.last().map_or(0, |(position, _)| *position);
+        let last_keyframe = self.keyframes.last().map_or(0, |keyframe| keyframe.position);
         let position = self.len() as usize;
         let distance = position - last_keyframe;
         let min_spacing = if self.archive.is_some() { MIN_COMPRESSED_KEYFRAME_SPACING } else { MIN_KEYFRAME_SPACING };
         let is_keyframe_due =
             distance.is_multiple_of(min_spacing) && distance > clone_cost(&self.end_view) / CLONE_COST_PER_RECORD;
-        if self.keyframes.is_empty() || is_keyframe_due {
-            self.keyframes.push((position, self.end_view.clone()));
+        if matches!(record.body, Body::SegmentBegan { .. }) {
+            self.begin_segment(position);
+        } else if self.keyframes.is_empty() || is_keyframe_due {
+            self.keyframes.push(Keyframe::new(position, self.end_view.clone()));
+        }
+        if let (Body::NodeState(_), Some(node)) = (&record.body, record.node) {
+            self.note_restatement(node, position);
         }
         if position == 0 {
             self.start_time = record.at;
@@ -278,7 +307,8 @@ impl Timeline {
 
         let event_mark = self.observe_before_fold(&record);
         let node = record.node.and_then(|id| self.end_view.nodes.get(&id));
-        let previous_role = node.map(|node| (node.status.role, node.status.term));
+        let known_node = node.filter(|node| node.liveness != Liveness::Unknown);
+        let previous_role = known_node.map(|node| (node.status.role, node.status.term));
         self.end_view.fold(&record);
         let leadership_mark = self.update_terms(&record, previous_role);
         if let Some(kind) = event_mark.or(leadership_mark) {
@@ -317,9 +347,10 @@ impl Timeline {
         let was_crashed = || node.is_some_and(|node| node.liveness == Liveness::Crashed);
         let was_byzantine = || node.is_some_and(|node| node.is_byzantine);
         match &record.body {
-            _ if is_restatement(record) => None,
+            _ if record.is_restatement() => None,
             Body::Crashed { .. } | Body::Halted { .. } => Some(MarkKind::Crash),
             Body::Started { .. } if was_crashed() => Some(MarkKind::Restart),
+            Body::NodeState(_) if self.end_view.reveals_restart(record) => Some(MarkKind::Restart),
             Body::Paused
             | Body::Resumed
             | Body::LinksCut { .. }
@@ -343,7 +374,9 @@ impl Timeline {
                 facts.mark
             }
             Body::Violated { .. } => Some(MarkKind::Violation),
-            Body::Gap { .. } => Some(MarkKind::Gap),
+            // A node's first report begins with a gap, because it has run before.
+            Body::Gap { .. } if node.is_some_and(|node| node.hard.is_none()) => None,
+            Body::Gap { .. } | Body::Reporting(Reporting::Disconnected) => Some(MarkKind::Gap),
             Body::Departed { message, duplicate: true, .. } => {
                 // As in the fold, a duplicate gets the number after the copies in flight.
                 let (last_copy, _) = self.end_view.copies_in_flight(*message).last()?;
@@ -389,9 +422,16 @@ impl Timeline {
         let has_open_band =
             self.terms.iter().skip(self.first_open_band).any(|band| band.leader == id && band.to.is_none());
         if leads && !has_open_band {
-            self.terms.push(TermBand { term, epoch: node.epoch(), leader: id, from: record.at, to: None });
+            let band = TermBand { term, epoch: node.epoch(), leader: id, from: record.at, to: None };
+            let has_only_reconnected = matches!(record.body, Body::NodeState(_))
+                && self.terms.last().is_some_and(|last| (last.term, last.epoch, last.leader) == (term, band.epoch, id));
+            self.terms.push(band);
             // With rotating leaders, a new leader is routine and gets no mark.
-            return if self.end_view.presentation().rotates_leaders { None } else { Some(MarkKind::Leader) };
+            return if self.end_view.presentation().rotates_leaders || has_only_reconnected {
+                None
+            } else {
+                Some(MarkKind::Leader)
+            };
         }
         let was_candidate = previous_role.is_some_and(|(role, _)| role == Role::Candidate);
         if role == Role::Candidate && !was_candidate { Some(MarkKind::Election) } else { None }
@@ -411,7 +451,7 @@ impl Timeline {
 
     /// Computes the view at `position` from the nearest earlier keyframe or cached view.
     fn fold_to(&mut self, position: usize) -> View {
-        let mut start = self.keyframe_position(position);
+        let mut start = self.keyframe(position).map_or(0, |keyframe| keyframe.position);
         let mut nearest_cached = None;
         for (index, (cached_at, _)) in self.cached_views.iter().enumerate() {
             if (start..=position).contains(cached_at) {
@@ -420,9 +460,9 @@ impl Timeline {
             }
         }
 
-        let (_, mut view) = match nearest_cached {
-            Some(index) => self.cached_views.remove(index),
-            None => self.keyframe(position).cloned().unwrap_or_default(),
+        let mut view = match nearest_cached {
+            Some(index) => self.cached_views.remove(index).1,
+            None => self.keyframe(position).map(|keyframe| keyframe.view.clone()).unwrap_or_default(),
         };
         let archived_count = self.archived_count as usize;
         if let Some(archive) = &self.archive {
@@ -435,30 +475,10 @@ impl Timeline {
         view
     }
 
-    /// The last keyframe at or before `position`.
-    fn keyframe(&self, position: usize) -> Option<&(usize, View)> {
-        let count = self.keyframes.partition_point(|(keyframe_at, _)| *keyframe_at <= position);
-        self.keyframes.get(count.checked_sub(1)?)
-    }
-
-    /// The position of the last keyframe at or before `position`. Dropping that many records needs no folding.
-    #[must_use]
-    pub fn keyframe_position(&self, position: usize) -> usize {
-        self.keyframe(position).map_or(0, |(keyframe_at, _)| *keyframe_at)
-    }
-
-    /// Discards most of the older keyframes, so that a seek to their records takes about four times as long. Those of a
-    /// busy PBFT cluster hold every batch and certificate, and take twice the memory of the records.
-    pub fn thin_out_keyframes(&mut self) {
-        let Some(&(first_recent, _)) = self.keyframes.iter().nth_back(RECENT_KEYFRAMES - 1) else { return };
-        let mut next_due = 0;
-        self.keyframes.retain(|&(position, _)| {
-            if position < next_due && position < first_recent {
-                return false;
-            }
-            next_due = position + MIN_THINNED_KEYFRAME_SPACING;
-            true
-        });
+    /// The last keyframe that is valid at `position`.
+    fn keyframe(&self, position: usize) -> Option<&Keyframe> {
+        let count = self.keyframes.partition_point(|keyframe| keyframe.position <= position);
+        self.keyframes[..count].iter().rfind(|keyframe| keyframe.valid_from <= position)
     }
 
     /// The position at the end of the event that contains the record before `position`. The notes of a node's step
@@ -609,7 +629,7 @@ impl Timeline {
         let position = position.min(self.len());
         self.end_view = self.fold_to(position as usize);
         self.cached_views.clear();
-        self.keyframes.retain(|(keyframe_at, _)| *keyframe_at as u64 <= position);
+        self.keyframes.retain(|keyframe| keyframe.valid_from as u64 <= position);
         if let Some(archive) = &mut self.archive
             && position < self.archived_count
         {
@@ -648,12 +668,12 @@ impl Timeline {
         self.rebuild_open_block();
 
         // Shift all positions down by `count`.
-        self.keyframes.retain(|(keyframe_at, _)| *keyframe_at > count);
-        for (keyframe_at, view) in &mut self.keyframes {
-            *keyframe_at -= count;
-            view.gaps = view.gaps.saturating_add(count as u64);
+        self.keyframes.retain(|keyframe| keyframe.position > count);
+        for keyframe in &mut self.keyframes {
+            keyframe.move_back(count);
+            keyframe.view.gaps = keyframe.view.gaps.saturating_add(count as u64);
         }
-        self.keyframes.insert(0, (0, first_view));
+        self.keyframes.insert(0, Keyframe::new(0, first_view));
 
         let count = count as u64;
         self.marks.retain(|mark| mark.position > count);

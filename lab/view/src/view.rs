@@ -6,11 +6,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use litemap::LiteMap;
-use quorumscope_core::record::{Endpoint, Names, OperationResult, Roster};
+use quorumscope_core::record::{Body, Endpoint, Names, OperationResult, Record, Roster};
 use quorumscope_core::replica::evidence::Offence;
-use quorumscope_core::types::{ClientId, LogIndex, NodeId, RecordId, Term, Time};
+use quorumscope_core::types::{ClientId, Incarnation, LogIndex, NodeId, RecordId, Term, Time, TimeDelta};
 use quorumscope_lab::sim::Simulation;
-use quorumscope_lab::state::{ClientView, ConvictedView, MessageView, NodeView, Violation};
+use quorumscope_lab::state::{ClientView, ConvictedView, Liveness, MessageView, NodeView, Violation};
 
 use crate::equivocation::ByzantineMessages;
 use crate::snapshots::SnapshotCache;
@@ -52,6 +52,10 @@ pub struct View {
     pub violations: Vec<Violation>,
     /// The browser tabs of a live cluster.
     pub tabs: TabsView,
+    /// The wall clock at time 0, in microseconds since the Unix epoch. Only the records of a live cluster tell it.
+    pub start_unix_us: Option<u64>,
+    /// The live nodes whose records reach the relay late, with the least delay.
+    pub late_nodes: LiteMap<NodeId, TimeDelta>,
     /// The number of records missing before the cursor. A gap of unknown size counts as one.
     pub gaps: u64,
     /// Whether the run has ended.
@@ -83,10 +87,36 @@ impl View {
             snapshots: SnapshotCache::default(),
             byzantine_messages: ByzantineMessages::default(),
             tabs: TabsView::default(),
+            start_unix_us: None,
+            late_nodes: LiteMap::new(),
             gaps: 0,
             ended: false,
             failures: Vec::new(),
         }
+    }
+
+    /// The time of day at the run's time `at`, as `14:03:07.250` in UTC. `None` for a simulation.
+    #[must_use]
+    pub fn time_of_day(&self, at: Time) -> Option<String> {
+        let millis = self.start_unix_us?.saturating_add(at.0) / 1_000;
+        let seconds = millis / 1_000;
+        Some(format!("{:02}:{:02}:{:02}.{:03}", seconds / 3_600 % 24, seconds / 60 % 60, seconds % 60, millis % 1_000))
+    }
+
+    /// The live nodes that do not report.
+    #[must_use]
+    pub fn unknown_nodes(&self) -> Vec<NodeId> {
+        self.nodes.iter().filter(|(_, node)| node.liveness == Liveness::Unknown).map(|(id, _)| *id).collect()
+    }
+
+    /// Whether `record` is the first state of a process other than the one that has last reported as its node. A node
+    /// starts before it connects to the relay, so a live stream may lack its `Started` record.
+    pub(crate) fn reveals_restart(&self, record: &Record) -> bool {
+        let (Body::NodeState(state), Some(node)) = (&record.body, record.node.and_then(|id| self.nodes.get(&id)))
+        else {
+            return false;
+        };
+        state.up && node.incarnation != Incarnation::default() && node.incarnation != state.incarnation
     }
 
     /// Whether this view equals that [`of`](Self::of) `simulation`, apart from the time and the last record id. Time

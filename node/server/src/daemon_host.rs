@@ -75,8 +75,6 @@ pub struct DaemonHost {
     /// The daemons that are connected to the relay.
     running_nodes: BTreeSet<NodeId>,
     cut_links: BTreeSet<(Endpoint, Endpoint)>,
-    /// ID of the most recent `LinksCut` record.
-    last_cut_record: Option<RecordId>,
     admin: Client,
     idle_clients: Vec<Client>,
     operations: JoinSet<FinishedOperation>,
@@ -122,7 +120,6 @@ impl DaemonHost {
             supervisor,
             running_nodes: BTreeSet::new(),
             cut_links: BTreeSet::new(),
-            last_cut_record: None,
             operations: JoinSet::new(),
             last_request: RequestNumber(0),
             sequence: 0,
@@ -168,13 +165,13 @@ impl DaemonHost {
                 self.running_nodes.remove(&node);
             }
             Frame::Resync { round } => {
-                // A cause marks the record as a repetition.
-                if self.last_cut_record.is_some() {
-                    self.record_cuts(self.last_cut_record);
-                }
-                let records = std::mem::take(&mut self.unpublished);
+                self.publish();
                 let at = self.clock.global(self.clock.now().mono);
-                self.link.send(&Frame::Records(Records { round: Some(round), at, records }));
+                self.link.send(&Frame::Records(Records { round: Some(round), at, records: Vec::new() }));
+            }
+            Frame::Probe { sent, .. } => {
+                self.publish();
+                self.link.reply_to_probe(sent, self.clock.global(self.clock.now().mono), Vec::new());
             }
             // The daemons' messages do not pass through the relay.
             _ => {}
@@ -220,8 +217,8 @@ impl DaemonHost {
                 );
             }
         }
-        self.last_cut_record = Some(self.record_cuts(None));
-        self.publish();
+        // The relay records the cuts, together with the connections that the daemons miss.
+        self.link.send(&Frame::Links { cut: self.cut_links.iter().copied().collect() });
 
         // Every daemon is tried, and the first error is returned.
         let mut result = Ok(());
@@ -280,7 +277,7 @@ impl DaemonHost {
         if self.running_nodes.contains(&to) {
             self.record(Some(to), Some(message), Body::Delivered { message });
         } else {
-            self.record(None, Some(message), Body::Dropped { message, reason: DropReason::ReceiverDown });
+            self.record(None, Some(message), Body::Dropped { message, reason: DropReason::NoConnection });
         }
         self.operations.spawn(async move {
             let result = execute_operation(&mut client, operation).await;
@@ -315,10 +312,6 @@ impl DaemonHost {
     fn endpoint(&self, node: NodeId) -> Result<String, Problem> {
         let unknown = || ErrorCode::UnknownNode.with_message(format!("there is no {node} in this cluster"));
         self.endpoints.get(&node).cloned().ok_or_else(unknown)
-    }
-
-    fn record_cuts(&mut self, cause: Option<RecordId>) -> RecordId {
-        self.record(None, cause, Body::LinksCut { cut: self.cut_links.iter().copied().collect() })
     }
 
     fn record(&mut self, node: Option<NodeId>, cause: Option<RecordId>, body: Body) -> RecordId {

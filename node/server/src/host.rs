@@ -360,6 +360,10 @@ impl HostLoop {
                 let at = self.clock.global(self.clock.now().mono);
                 self.link.send(&Frame::Records(Records { round: Some(round), at, records }));
             }
+            Frame::Probe { sent, .. } => {
+                self.publish();
+                self.link.reply_to_probe(sent, self.clock.global(self.clock.now().mono), Vec::new());
+            }
             Frame::Left(node) => self.on_disconnect(node),
             Frame::Hello(_)
             | Frame::Welcome(_)
@@ -372,6 +376,11 @@ impl HostLoop {
             | Frame::Done { .. }
             | Frame::Links { .. }
             | Frame::Joined(_)
+            | Frame::Rejoin { .. }
+            | Frame::Block(_)
+            | Frame::Filled(_)
+            | Frame::Lag(_)
+            | Frame::ProbeReply { .. }
             | Frame::Problem(_) => {}
         }
     }

@@ -42,12 +42,13 @@ pub(crate) fn connect_if_configured(config: &NodeConfig) -> Result<Option<Box<dy
     Ok(Some(connection))
 }
 
-/// Connects to the switch endpoint of the relay at this URL, ignoring its path. A `None` event signals a disconnect.
+/// Connects to the switch of the relay with this base URL, or with this URL for nodes. A `None` event signals a
+/// disconnect.
 pub(crate) fn connect_to_switch(relay: &str, seed: u64) -> Socket<Option<Bytes>> {
     let (scheme, after_scheme) = relay.split_once("://").unwrap_or(("ws", relay));
     let scheme = if matches!(scheme, "https" | "wss") { "wss" } else { "ws" };
-    let authority = after_scheme.split('/').next().unwrap_or(after_scheme);
-    let url = format!("{scheme}://{authority}{}", quorumscope_tabs::frame::PATH);
+    let base = after_scheme.trim_end_matches('/');
+    let url = format!("{scheme}://{}{}", base.strip_suffix("/peer").unwrap_or(base), quorumscope_tabs::frame::PATH);
     Socket::spawn(url, None, seed, |frame| Some(Some(frame)), || None)
 }
 

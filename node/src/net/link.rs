@@ -1,10 +1,11 @@
 //! The connection to a room on the relay.
 //!
 //! The link drops frames while it is disconnected or its queue is full. Afterwards its owner resends its state.
+//! A slow link also pauses the records, so that those that follow are recent.
 
 use bytes::Bytes;
 use quorumscope_core::record::Record;
-use quorumscope_core::types::Time;
+use quorumscope_core::types::{NodeId, Time};
 use quorumscope_core::wire::{ErrorCode, Frame, Hello, RecordBatch, VERSION, WireError};
 
 use super::redact::Redactor;
@@ -12,6 +13,13 @@ use super::socket::Socket;
 
 /// Maximum number of records buffered while disconnected.
 const MAX_UNPUBLISHED_RECORDS: usize = 4_096;
+
+/// Records pause if the relay's probes are delayed and this many bytes are on their way. A link that is only long has
+/// fewer.
+const MAX_DELAYED_BYTES: u64 = 64 << 10;
+
+/// Records resume once only this many bytes are on their way, apart from the replies to probes.
+const DRAINED_BYTES: u64 = 4 << 10;
 
 /// The address of a relay and the credentials for joining a room.
 #[derive(Clone, Debug)]
@@ -41,6 +49,10 @@ pub struct RelayLink {
     pub is_up: bool,
     /// Whether frames were lost since the relay was last in sync.
     pub has_lost_frames: bool,
+    /// The bytes of the frames that were queued on this connection.
+    sent_bytes: u64,
+    /// Whether the records pause until the link has carried those in its buffers.
+    is_draining: bool,
     /// Only set if the records must not reveal commands or state.
     redactor: Option<Redactor>,
 }
@@ -50,7 +62,7 @@ impl RelayLink {
     pub fn spawn(address: RelayAddress, seed: u64) -> Self {
         let hello = Frame::Hello(address.hello).encode();
         let socket = Socket::spawn(address.url, Some(hello), seed, decode_event, || LinkEvent::Down);
-        Self { socket, is_up: false, has_lost_frames: false, redactor: None }
+        Self { socket, is_up: false, has_lost_frames: false, sent_bytes: 0, is_draining: false, redactor: None }
     }
 
     /// Makes [`Self::publish`] remove an application's data from all records.
@@ -64,12 +76,30 @@ impl RelayLink {
             self.has_lost_frames = true;
         }
         self.is_up = false;
+        self.sent_bytes = 0;
+        self.is_draining = false;
+    }
+
+    /// Responds to a [`Frame::Probe`]. The owner must have published its records up to `at`.
+    pub fn reply_to_probe(&mut self, sent: Time, at: Time, unconnected: Vec<NodeId>) {
+        self.send(&Frame::ProbeReply { sent, at, unconnected });
+    }
+
+    /// Pauses or resumes the records according to a [`Frame::Probe`]. A pause counts as a loss of frames.
+    pub(crate) fn adapt_to_probe(&mut self, received_bytes: u64, is_delayed: bool) {
+        let unreceived_bytes = self.sent_bytes.saturating_sub(received_bytes);
+        if is_delayed && unreceived_bytes > MAX_DELAYED_BYTES {
+            self.is_draining = true;
+            self.has_lost_frames = true;
+        } else if unreceived_bytes < DRAINED_BYTES {
+            self.is_draining = false;
+        }
     }
 
     /// Returns `true` once if frames were lost and the link can send again. The owner must then record a gap and its
     /// state, because later records hold only changes.
     pub fn take_loss(&mut self) -> bool {
-        if !self.is_up || self.socket.is_congested() {
+        if !self.is_up || self.is_draining || self.socket.is_congested() {
             return false;
         }
         std::mem::take(&mut self.has_lost_frames)
@@ -98,8 +128,11 @@ impl RelayLink {
         true
     }
 
-    fn enqueue(&mut self, frame: Bytes) -> bool {
+    /// Queues an encoded frame, even before the owner has declared the link up.
+    pub(crate) fn enqueue(&mut self, frame: Bytes) -> bool {
+        let bytes = frame.len() as u64;
         let is_queued = self.socket.send(frame);
+        self.sent_bytes += if is_queued { bytes } else { 0 };
         self.has_lost_frames |= !is_queued;
         is_queued
     }
@@ -134,6 +167,23 @@ mod tests {
         let queued = (0..1_000).take_while(|_| link.enqueue(megabyte.clone())).count();
         assert_eq!(queued, 32);
         assert!(link.has_lost_frames && link.socket.is_congested());
+    }
+
+    #[tokio::test]
+    async fn delayed_link_pauses_until_it_has_drained() {
+        let hello = Hello { role: Role::Host, room: "room".into(), token: "token".into(), cluster: None };
+        let mut link = RelayLink::spawn(RelayAddress { url: "ws://127.0.0.1:1/peer".into(), hello }, 1);
+        link.is_up = true;
+        link.enqueue(Bytes::from(vec![0; 100_000]));
+        link.adapt_to_probe(0, false);
+        link.adapt_to_probe(90_000, true);
+        assert!(!link.has_lost_frames);
+
+        link.adapt_to_probe(10_000, true);
+        link.adapt_to_probe(50_000, false);
+        assert!(link.has_lost_frames && !link.take_loss());
+        link.adapt_to_probe(99_000, true);
+        assert!(link.take_loss());
     }
 
     #[tokio::test]

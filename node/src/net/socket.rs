@@ -32,15 +32,13 @@ const QUEUE_BYTES: usize = 32 << 20;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Write timeout, after which the connection is closed.
-const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
-
-/// Read timeout. A live relay sends pings or pongs more often than this.
+/// Read timeout. A live relay sends pings or pongs more often than this, and closes a connection on which it receives
+/// nothing. So writes need no timeout, which would also end a connection that is only slow.
 const READ_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Bounds of the exponential reconnect backoff.
 const MIN_BACKOFF: TimeDelta = TimeDelta::from_millis(20);
-const MAX_BACKOFF: TimeDelta = TimeDelta::from_secs(2);
+const MAX_BACKOFF: TimeDelta = TimeDelta::from_secs(1);
 
 /// A connection that lasts this long counts as accepted and resets the backoff.
 const STABLE_AFTER: Duration = Duration::from_millis(500);
@@ -210,7 +208,7 @@ async fn run_session<E>(
                 }
                 sink.flush().await
             };
-            if !matches!(timeout(WRITE_TIMEOUT, sending).await, Ok(Ok(()))) {
+            if sending.await.is_err() {
                 break;
             }
         }

@@ -230,8 +230,12 @@ impl<P: NativeProtocol> Replica<P> {
             };
             if !is_sent {
                 self.monitor.counters.messages_lost += 1;
-                let is_cut = self.peers.as_ref().is_some_and(|peers| peers.is_cut(to));
-                let reason = if is_cut { DropReason::Cut } else { DropReason::ReceiverDown };
+                let reason = match &self.peers {
+                    Some(peers) if peers.is_cut(to) => DropReason::Cut,
+                    // The link's queue is full.
+                    Some(peers) if peers.is_linked(to) => DropReason::Loss,
+                    Some(_) | None => DropReason::NoConnection,
+                };
                 self.executor.on_undelivered(id, reason);
             }
         }

@@ -8,13 +8,15 @@
 
 use quorumscope_core::executor::Outgoing;
 use quorumscope_core::record::{Body, DropReason, Endpoint};
+use quorumscope_core::types::Time;
 use quorumscope_core::wire::{
-    Capability, ClientResponse, ClusterInfo, Envelope, ErrorCode, Frame, Problem, Records, decode_message,
+    Capability, ClientResponse, ClusterInfo, Envelope, ErrorCode, Frame, MAX_MEMBERS, Problem, Records, decode_message,
     encode_message,
 };
 
 use super::replica::Replica;
 use crate::net::link::LinkEvent;
+use crate::net::peers::Peers;
 use crate::runtime::protocols::NativeProtocol;
 
 /// Maximum number of frames buffered while paused. Models the socket buffers of a paused process.
@@ -36,7 +38,7 @@ impl<P: NativeProtocol> Replica<P> {
             // A node with direct connections starts recording only once it knows the relay's epoch.
             LinkEvent::Up if self.peers.is_some() => {
                 if let Some(Reporting { description, .. }) = &self.reporting {
-                    relay.socket.send(Frame::Cluster(description.clone()).encode());
+                    relay.enqueue(Frame::Cluster(description.clone()).encode());
                 }
             }
             LinkEvent::Frame(Frame::Cluster(cluster)) if self.peers.is_some() => {
@@ -68,6 +70,10 @@ impl<P: NativeProtocol> Replica<P> {
             LinkEvent::Frame(Frame::Problem(problem)) => self.on_relay_problem(problem),
             LinkEvent::Frame(Frame::Links { cut }) => self.cut_links(&cut),
             LinkEvent::Frame(Frame::Resync { round }) => self.on_resync(round),
+            LinkEvent::Frame(Frame::Probe { sent, received_bytes, is_delayed }) => {
+                relay.adapt_to_probe(received_bytes, is_delayed);
+                self.on_probe(sent);
+            }
             // A node with direct connections ignores messages and requests from the relay.
             LinkEvent::Frame(_) if self.peers.is_some() => {}
             LinkEvent::Frame(frame) if self.state.is_paused => {
@@ -85,13 +91,25 @@ impl<P: NativeProtocol> Replica<P> {
     fn on_resync(&mut self, round: u64) {
         self.publish_records();
         let Some(relay) = &mut self.relay else { return };
+        relay.send(&Frame::Records(Records {
+            round: Some(round),
+            at: self.executor.global_time(),
+            records: Vec::new(),
+        }));
         // After a loss, the state follows once the queue has drained.
         if !relay.has_lost_frames {
             self.executor.record_state(false, self.state.is_paused);
         }
-        let at = self.executor.global_time();
-        relay.publish(&mut self.executor.recorder().records, at);
-        relay.send(&Frame::Records(Records { round: Some(round), at, records: Vec::new() }));
+        self.publish_records();
+    }
+
+    fn on_probe(&mut self, sent: Time) {
+        self.publish_records();
+        let peers = self.peers.iter().flat_map(Peers::list);
+        let unconnected = peers.filter(|peer| !peer.connected).map(|peer| peer.node).take(MAX_MEMBERS).collect();
+        if let Some(relay) = &mut self.relay {
+            relay.reply_to_probe(sent, self.executor.global_time(), unconnected);
+        }
     }
 
     /// Logs why the relay has closed the connection, unless the last attempt ended for the same reason.
@@ -164,6 +182,12 @@ impl<P: NativeProtocol> Replica<P> {
             | Frame::Links { .. }
             | Frame::Joined(_)
             | Frame::Left(_)
+            | Frame::Rejoin { .. }
+            | Frame::Block(_)
+            | Frame::Filled(_)
+            | Frame::Lag(_)
+            | Frame::Probe { .. }
+            | Frame::ProbeReply { .. }
             | Frame::Problem(_) => {}
         }
     }
@@ -183,7 +207,7 @@ impl<P: NativeProtocol> Replica<P> {
     }
 
     /// Publishes pending records. If too many accumulate while disconnected, recording stops until the node reconnects.
-    /// On a node with direct connections it also stops while the relay's queue drains after an overflow.
+    /// On a node with direct connections it also stops while the link to the relay drains.
     pub(super) fn publish_records(&mut self) {
         let Some(relay) = &mut self.relay else { return };
         if relay.take_loss() {

@@ -10,8 +10,6 @@ use quorumscope_core::types::NodeId;
 use quorumscope_core::wire::{Capability, ClusterInfo, ErrorCode, Frame, MAX_MEMBERS, Problem, links_between};
 
 use super::RoomState;
-use crate::clock::unix_now_us;
-use crate::reorder::ReorderBuffer;
 
 impl RoomState {
     /// Adds a node's description to the room's. A room that was given its cluster ignores it.
@@ -31,13 +29,14 @@ impl RoomState {
         self.set_cluster(cluster.clone());
         match previous {
             Some(previous) if previous.id != cluster.id => {
-                self.reorder = Some(ReorderBuffer::default());
                 self.cut_links.clear();
-                self.last_cut_record = None;
+                if let Some(observation) = &mut self.observation {
+                    observation.restart();
+                }
             }
             Some(previous) if previous.abilities != cluster.abilities => {
-                for observer in self.observers.values() {
-                    observer.send(&Frame::Cluster(cluster.clone()));
+                for (_, viewer) in self.viewers.values() {
+                    viewer.send(&Frame::Cluster(cluster.clone()));
                 }
             }
             Some(_) | None => {}
@@ -59,9 +58,7 @@ impl RoomState {
             Some(_) if has_described_nodes => {
                 return Err(ErrorCode::WrongCluster.with_message("this room shows another cluster"));
             }
-            // The node already counts from the room's epoch.
-            Some(known) => ClusterInfo { epoch_unix_us: known.epoch_unix_us, ..description },
-            None => ClusterInfo { epoch_unix_us: unix_now_us(), ..description },
+            Some(_) | None => ClusterInfo { epoch_unix_us: self.clock.epoch_unix_us(), ..description },
         };
         nodes.extend(&cluster.nodes);
         if nodes.len() > MAX_MEMBERS {
@@ -110,10 +107,8 @@ impl RoomState {
 
     /// Sends the cut links to all nodes, and records them if they have changed.
     fn set_cuts(&mut self, cut: BTreeSet<(Endpoint, Endpoint)>) {
-        if self.cut_links != cut {
-            self.cut_links = cut;
-            self.last_cut_record = Some(self.record_cuts(None));
-        }
+        self.cut_links = cut;
+        self.record_cuts();
         let frame = Frame::Links { cut: self.cut_links.iter().copied().collect() };
         for member in self.nodes.values() {
             member.peer.send(&frame);

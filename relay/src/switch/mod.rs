@@ -21,7 +21,9 @@ use prometheus_client::metrics::gauge::ConstGauge;
 use prometheus_client::registry::Registry;
 use quorumscope_tabs::frame::{self, DownFrame, Lane, RelayRejection};
 use quorumscope_tabs::trust::{Address, Room};
-use tokio::sync::{Semaphore, mpsc, watch};
+use tokio::sync::{mpsc, watch};
+
+use crate::admission::Admission;
 
 /// Configuration for a `Switch`.
 #[derive(Clone)]
@@ -43,7 +45,7 @@ impl core::fmt::Debug for SwitchSettings {
 #[derive(Debug)]
 pub struct Switch {
     settings: SwitchSettings,
-    permits: Semaphore,
+    admission: Admission,
     /// Connections by room name and address. The room name is a string because it is part of the NATS subject.
     rooms: RwLock<BTreeMap<String, BTreeMap<Address, PartyHandle>>>,
     counters: Counters,
@@ -74,7 +76,7 @@ impl Switch {
     #[must_use]
     pub fn new(settings: SwitchSettings) -> Self {
         Self {
-            permits: Semaphore::new(settings.max_connections.min(Semaphore::MAX_PERMITS)),
+            admission: Admission::new(settings.max_connections),
             settings,
             rooms: RwLock::default(),
             counters: Counters::default(),
@@ -98,7 +100,7 @@ impl Switch {
     /// Returns the switch's metrics in the Prometheus text format. `connections` counts all of the relay's sockets.
     pub(crate) fn metrics(&self, connections: usize) -> String {
         let Counters { frames, bytes, dropped_frames, rejected_connections } = &self.counters;
-        let websockets = self.settings.max_connections - self.permits.available_permits();
+        let websockets = self.admission.connection_count();
         let gauge = |value: usize| ConstGauge::new(value as u64);
 
         // The registry appends a full stop to each help text, and `_total` to each counter's name.

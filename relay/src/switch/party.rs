@@ -17,6 +17,7 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::timeout;
 
 use super::{PartyHandle, Switch};
+use crate::admission::Permit;
 use crate::limits::{CLOSE_TIMEOUT, HELLO_TIMEOUT, IDLE_TIMEOUT, RateLimiter, WRITE_TIMEOUT};
 
 type Sink = SplitSink<WebSocket, Message>;
@@ -55,10 +56,9 @@ pub(crate) fn open_websocket(
     upgrade.read_buffer_size(BUFFER_BYTES).write_buffer_size(BUFFER_BYTES).on_upgrade(move |socket| async move {
         let (mut sink, mut source) = socket.split();
         // Browser scripts cannot read the HTTP status of a failed upgrade, so a full relay sends an error frame.
-        let permit = switch.permits.try_acquire();
+        let mut permit = switch.admission.admit();
         let close_reason = tokio::select! {
-            close_reason = run_session(&switch, &mut sink, &mut source), if permit.is_ok() => close_reason,
-            () = std::future::ready(()), if permit.is_err() => Some(RelayRejection::Full),
+            close_reason = run_session(&switch, permit.as_mut(), &mut sink, &mut source) => close_reason,
             _ = stop.wait_for(|stop| *stop) => Some(RelayRejection::Stopping),
         };
         let send_close = async {
@@ -73,30 +73,36 @@ pub(crate) fn open_websocket(
     })
 }
 
-async fn run_session(switch: &Arc<Switch>, sink: &mut Sink, source: &mut Source) -> CloseReason {
+async fn run_session(
+    switch: &Arc<Switch>,
+    permit: Option<&mut Permit>,
+    sink: &mut Sink,
+    source: &mut Source,
+) -> CloseReason {
+    let Some(permit) = permit else { return Some(RelayRejection::Full) };
     let mut challenge = [0; 32];
     getrandom::fill(&mut challenge).ok()?;
-    sink.send(Message::Binary(frame::encode(&DownFrame::Challenge(challenge)))).await.ok()?;
-
-    let mut registration = match timeout(HELLO_TIMEOUT, first_registration(source)).await {
-        Ok(Ok(registration)) => registration,
-        Ok(Err(close_reason)) => return close_reason,
-        Err(_) => return Some(RelayRejection::TooSlow),
+    let check = |registration: Box<Registration>| {
+        let is_valid = registration.is_valid(&challenge, &switch.settings.token);
+        if is_valid { Ok(registration) } else { Err(Some(RelayRejection::NotAdmitted)) }
     };
+    let handshake = async {
+        sink.send(Message::Binary(frame::encode(&DownFrame::Challenge(challenge)))).await.map_err(|_| None)?;
+        check(timeout(HELLO_TIMEOUT, first_registration(source)).await.map_err(|_| RelayRejection::TooSlow)??)
+    };
+    let mut checked = permit.authenticate(handshake).await.unwrap_or(Err(Some(RelayRejection::Full)));
 
     // Each `Registration` costs two signature checks, so they are strictly rate-limited.
     let mut registration_limiter = RateLimiter::new(2 * GUEST_LIMITS.frames_per_second, 1);
     loop {
+        let registration = match checked {
+            Ok(registration) => registration,
+            Err(close_reason) => return close_reason,
+        };
         if !registration_limiter.try_acquire(Instant::now()) {
             return Some(RelayRejection::TooFast);
         }
-        if !registration.is_valid(&challenge, &switch.settings.token) {
-            return Some(RelayRejection::NotAdmitted);
-        }
-        registration = match serve_party(switch, &registration, sink, source).await {
-            Ok(next_registration) => next_registration,
-            Err(close_reason) => return close_reason,
-        };
+        checked = serve_party(switch, &registration, sink, source).await.and_then(check);
     }
 }
 

@@ -98,6 +98,6 @@ async fn watched_daemons_are_read_only() {
     // The watcher cannot crash a daemon, but sees it stop.
     assert_eq!(watcher.send_command(Command::Crash(NodeId(1))).await.unwrap_err().code, ErrorCode::NoHost);
     daemons.remove(0).stop().await;
-    watcher.wait_until("n1 is gone", |view| view.nodes[&NodeId(1)].liveness == Liveness::Crashed).await;
+    watcher.wait_until("n1 is gone", |view| view.nodes[&NodeId(1)].liveness == Liveness::Unknown).await;
     relay.stop().await;
 }

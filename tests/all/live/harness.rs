@@ -12,7 +12,7 @@ use quorumscope_core::machine::kv::Operation;
 use quorumscope_core::protocols::raft::{AllOn, Config};
 use quorumscope_core::record::{Command, Record, Role as NodeRole, Verdict};
 use quorumscope_core::types::NodeId;
-use quorumscope_core::wire::{ClusterInfo, ErrorCode, Frame, Hello, Problem, Role};
+use quorumscope_core::wire::{BlockReader, ClusterInfo, ErrorCode, Frame, Hello, Problem, Role};
 use quorumscope_lab::state::Liveness;
 use quorumscope_relay::{LIVE_PATH, PEER_PATH, Relay, RoomSettings, Settings, Tokens};
 use quorumscope_server::config::ProtocolKind;
@@ -44,6 +44,10 @@ impl TestRelay {
 
     /// A relay whose room shows this cluster of daemons, if there is one.
     pub async fn start_watching(cluster: Option<ClusterInfo>) -> Self {
+        Self::start_with(|relay| cluster.into_iter().for_each(|cluster| relay.watch(ROOM, cluster))).await
+    }
+
+    pub async fn start_with(configure: impl FnOnce(&Relay)) -> Self {
         let settings = Settings {
             listen: "127.0.0.1:0".parse().unwrap(),
             page: None,
@@ -52,9 +56,7 @@ impl TestRelay {
         };
         let relay = Relay::bind(settings).await.unwrap();
         let address = relay.address();
-        if let Some(cluster) = cluster {
-            relay.watch(ROOM, cluster);
-        }
+        configure(&relay);
         let (stop, stopped) = oneshot::channel::<()>();
         let task = tokio::spawn(async move {
             relay.run(async { drop(stopped.await) }).await.unwrap();
@@ -100,7 +102,12 @@ impl TestRelay {
 }
 
 pub fn test_tokens() -> Tokens {
-    Tokens { node: "node".into(), observer: "observer".into(), controller: "controller".into(), host: "host".into() }
+    Tokens {
+        node: "a token for the nodes".into(),
+        observer: "observer".into(),
+        controller: "controller".into(),
+        host: "host".into(),
+    }
 }
 
 /// Awaits `future`, and panics with `description` if it takes longer than [`TIMEOUT`].
@@ -160,7 +167,13 @@ pub struct Watcher {
     pub connection: TestConnection,
     pub view: View,
     pub cluster: Option<ClusterInfo>,
+    /// The records of the present.
     pub records: Vec<Record>,
+    /// The records that fill gaps.
+    pub past_records: Vec<Record>,
+    /// The position at which a new connection resumes.
+    pub position: Option<u64>,
+    reader: BlockReader,
     last_command_number: u64,
 }
 
@@ -174,24 +187,52 @@ impl Watcher {
     }
 
     pub fn new(connection: TestConnection) -> Self {
-        Self { connection, view: View::default(), cluster: None, records: Vec::new(), last_command_number: 0 }
+        Self {
+            connection,
+            view: View::default(),
+            cluster: None,
+            records: Vec::new(),
+            past_records: Vec::new(),
+            position: None,
+            reader: BlockReader::default(),
+            last_command_number: 0,
+        }
+    }
+
+    /// Opens a new connection as an observer, and resumes the stream.
+    pub async fn reconnect(&mut self, url: &str) {
+        let hello = Hello { role: Role::Observer, room: ROOM.into(), token: test_tokens().observer, cluster: None };
+        self.connection = TestConnection::connect(url).await;
+        self.reader = BlockReader::default();
+        let frame = match self.position {
+            Some(position) => Frame::Rejoin { hello, position },
+            None => Frame::Hello(hello),
+        };
+        self.connection.send(&frame).await;
     }
 
     /// Receives and applies one frame.
     async fn receive_frame(&mut self) -> Frame {
-        let frame = self.connection.next_frame().await.expect("the relay keeps the connection");
+        self.try_receive_frame().await.expect("the relay keeps the connection")
+    }
+
+    /// Returns `None` if the connection has closed.
+    pub async fn try_receive_frame(&mut self) -> Option<Frame> {
+        let frame = self.connection.next_frame().await?;
         match &frame {
             Frame::Cluster(cluster) => self.cluster = Some(cluster.clone()),
-            Frame::Records(records) => {
-                for record in &records.records {
-                    self.view.fold(record);
-                    self.records.push(record.clone());
+            Frame::Block(piece) if piece.gap.is_some() => self.past_records.extend(self.reader.read(piece).unwrap()),
+            Frame::Block(piece) => {
+                for record in self.reader.read(piece).unwrap() {
+                    self.view.fold(&record);
+                    self.records.push(record);
                 }
+                self.position = piece.next_position.or(self.position);
             }
             Frame::Problem(problem) => panic!("{problem}"),
             _ => {}
         }
-        frame
+        Some(frame)
     }
 
     /// Reads until the view meets a condition.

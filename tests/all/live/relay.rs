@@ -1,11 +1,16 @@
 //! Tests that the relay rejects bad input and handles clients that do not read.
 
 use futures_util::SinkExt as _;
-use quorumscope_core::record::{AnyHard, Body, ConditionKind, NodeState, NodeStatus, Record};
+use quorumscope_core::record::{AnyHard, Body, Command, ConditionKind, NodeState, NodeStatus, Record};
 use quorumscope_core::rng::Rng;
 use quorumscope_core::types::{Incarnation, MonoTime, NodeId, RecordId, Term, Time};
-use quorumscope_core::wire::{ClusterInfo, ErrorCode, Frame, MAX_REQUEST_BYTES, Records, Role, StoreKind, VERSION};
+use quorumscope_core::wire::{
+    ClusterInfo, ErrorCode, Frame, MAX_REQUEST_BYTES, RELAY, Records, Role, StoreKind, VERSION,
+};
 use quorumscope_core::{protocols::raft, types::ClientId};
+use quorumscope_view::View;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::TcpStream;
 use tokio_tungstenite::tungstenite::client::IntoClientRequest as _;
 use tokio_tungstenite::tungstenite::{Error, Message};
 
@@ -18,9 +23,9 @@ const N1: NodeId = NodeId(1);
 async fn wrong_token_room_and_endpoint_are_indistinguishable() {
     let relay = TestRelay::start().await;
     for (url, role, token) in [
-        (relay.live_url(), Role::Controller, "observer"),
+        (relay.live_url(), Role::Controller, "node"),
         (relay.live_url(), Role::Observer, ""),
-        (relay.live_url(), Role::Node(N1), "node"),
+        (relay.live_url(), Role::Node(N1), test_tokens().node.as_str()),
         (relay.peer_url(), Role::Host, "controller"),
     ] {
         let problem = TestConnection::join(&url, role, token).await.close_reason().await;
@@ -94,9 +99,14 @@ async fn invalid_frame_closes_only_its_connection() {
 #[ignore = "runs nodes behind the relay"]
 async fn relay_reports_rate_limit() {
     let relay = TestRelay::start().await;
-    let mut connection = TestConnection::join(&relay.live_url(), Role::Observer, &test_tokens().observer).await;
-    for _ in 0..1_000 {
-        if connection.socket.feed(Message::Binary(Frame::Resync { round: 0 }.encode())).await.is_err() {
+    let mut connection = TestConnection::join(&relay.live_url(), Role::Controller, &test_tokens().controller).await;
+    for number in 0..1_000 {
+        if connection
+            .socket
+            .feed(Message::Binary(Frame::Command { number, command: Command::Heal }.encode()))
+            .await
+            .is_err()
+        {
             break;
         }
     }
@@ -105,53 +115,98 @@ async fn relay_reports_rate_limit() {
     relay.stop().await;
 }
 
+#[tokio::test]
+#[ignore = "runs nodes behind the relay"]
+async fn read_only_link_watches_but_cannot_command() {
+    let relay = TestRelay::start().await;
+    let mut viewer = TestConnection::join(&relay.live_url(), Role::Controller, &test_tokens().observer).await;
+    assert_eq!(viewer.next_frame().await, Some(Frame::Welcome(Role::Observer)));
+    viewer.send(&Frame::Command { number: 1, command: Command::Crash(N1) }).await;
+    assert_eq!(viewer.close_reason().await.map(|problem| problem.code), Some(ErrorCode::NotAllowed));
+    relay.stop().await;
+}
+
+#[tokio::test]
+#[ignore = "runs nodes behind the relay"]
+async fn connections_without_token_lock_nobody_out() {
+    let relay = TestRelay::start().await;
+    let mut host = connect_fake_host(&relay).await;
+    let mut idle_connections = Vec::new();
+    for _ in 0..520 {
+        // Without the library's buffers and tasks, which would take longer than the relay waits for a hello.
+        let mut stream = TcpStream::connect(relay.address).await.unwrap();
+        let request = "GET /live HTTP/1.1\r\nHost: localhost\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n\
+            Sec-WebSocket-Key: AAAAAAAAAAAAAAAAAAAAAA==\r\nSec-WebSocket-Version: 13\r\n\r\n";
+        stream.write_all(request.as_bytes()).await.unwrap();
+        stream.read_u8().await.unwrap();
+        idle_connections.push(stream);
+    }
+    let mut watcher = Watcher::controller(&relay).await;
+    host.send(&records_frame(None, vec![new_record(NodeId(0), None, 1, Body::Ended)])).await;
+    watcher.wait_until("the owner is served", |view| view.ended).await;
+}
+
+/// Publishes about 64 kB that do not compress.
+async fn publish_noise(node: &mut TestConnection, rng: &mut Rng, sequence: u64) -> RecordId {
+    let text = (0..4_096).map(|_| format!("{:016x}", rng.bits())).collect();
+    let record = new_record(N1, Some(N1), sequence, Body::ConditionChanged { kind: ConditionKind::Notice, text });
+    let id = record.id;
+    node.send(&records_frame(None, vec![record])).await;
+    id
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs nodes behind the relay"]
-async fn slow_observer_resyncs_without_blocking_others() {
+async fn late_viewer_gets_the_present_first_and_stalled_one_blocks_nobody() {
     let relay = TestRelay::start().await;
     let _host = connect_fake_host(&relay).await;
     let mut node = TestConnection::join(&relay.peer_url(), Role::Node(N1), &test_tokens().node).await;
-    let mut slow_observer = Watcher::observer(&relay).await;
-    slow_observer.wait_until("it is in", |view| view.nodes.contains_key(&N1)).await;
-    let mut fast_observer = Watcher::observer(&relay).await;
-
-    // More data than a socket buffers, from a sender that reports its state as real nodes do.
-    let text = "x".repeat(8 << 10);
-    let mut sequence = 0;
-    for _ in 0..5 {
-        for _ in 0..40 {
-            let batch = (0..64).map(|_| {
-                sequence += 1;
-                new_record(
-                    N1,
-                    Some(N1),
-                    sequence,
-                    Body::ConditionChanged { kind: ConditionKind::Notice, text: text.clone() },
-                )
-            });
-            node.send(&records_frame(None, batch.collect())).await;
-        }
-        let last_record_id = RecordId { origin: N1, sequence };
-        fast_observer.wait_for_record("the fast one keeps up", |record| record.id == last_record_id).await;
-        fast_observer.records.clear();
+    let _stalled_viewer = Watcher::observer(&relay).await;
+    let mut early_viewer = Watcher::observer(&relay).await;
+    let mut rng = Rng::new(1, 1);
+    let mut published = Vec::new();
+    for sequence in 1..=20 {
+        let id = publish_noise(&mut node, &mut rng, sequence).await;
+        early_viewer.wait_for_record("the stream goes on", |record| record.id == id).await;
+        published.push(id);
     }
 
-    // The slow observer sees a gap, and then the state that the node sends on request.
-    let resync_responder = tokio::spawn(async move {
-        while let Some(frame) = node.next_frame().await {
-            if let Frame::Resync { round } = frame {
-                sequence += 1;
-                let state = new_record(N1, Some(N1), sequence, restarted_node_state());
-                node.send(&records_frame(Some(round), vec![state])).await;
-            }
+    let mut late_viewer = Watcher::observer(&relay).await;
+    while let Some(frame) = node.next_frame().await {
+        if let Frame::Resync { round } = frame {
+            node.send(&records_frame(Some(round), vec![new_record(N1, Some(N1), 21, restarted_node_state())])).await;
+            break;
         }
-    });
-    assert_eq!(fast_observer.view.gaps, 0);
-    slow_observer.wait_for_record("a gap", |record| matches!(record.body, Body::Gap { .. })).await;
-    slow_observer.wait_until("the state of the node", |view| view.nodes[&N1].incarnation == Incarnation(7)).await;
-    assert!(slow_observer.view.gaps > 0);
-    resync_responder.abort();
-    relay.stop().await;
+    }
+    let has_state = |view: &View| view.nodes.get(&N1).is_some_and(|node| node.incarnation == Incarnation(7));
+    late_viewer.wait_until("the state of the node", has_state).await;
+    assert!(late_viewer.view.gaps > 0 && late_viewer.records.iter().all(|record| !published.contains(&record.id)));
+    while !matches!(late_viewer.try_receive_frame().await.unwrap(), Frame::Filled(_)) {}
+    let filled = late_viewer.past_records.iter().map(|record| record.id).filter(|id| id.origin == N1);
+    assert_eq!(Vec::from_iter(filled), published);
+
+    // A trace needs increasing IDs.
+    let (header, present) = late_viewer.records.split_at(1);
+    for history in [[header, present].concat(), [header, &late_viewer.past_records, &present[1..]].concat()] {
+        let ids = Vec::from_iter(history.iter().map(|record| record.id).filter(|id| id.origin == RELAY));
+        assert!(ids.is_sorted_by(|earlier, later| earlier < later), "{ids:?}");
+    }
+}
+
+#[tokio::test]
+#[ignore = "runs nodes behind the relay"]
+async fn viewer_resumes_without_loss_or_repetition() {
+    let relay = TestRelay::start().await;
+    let _host = connect_fake_host(&relay).await;
+    let mut node = TestConnection::join(&relay.peer_url(), Role::Node(N1), &test_tokens().node).await;
+    let mut viewer = Watcher::observer(&relay).await;
+    for sequence in 1..=5 {
+        node.send(&records_frame(None, vec![new_record(N1, Some(N1), sequence, Body::DeadlineReached)])).await;
+        viewer.reconnect(&relay.live_url()).await;
+        viewer.wait_for_record("the record", |record| record.id == RecordId { origin: N1, sequence }).await;
+    }
+    let sequences = viewer.records.iter().filter(|record| record.id.origin == N1).map(|record| record.id.sequence);
+    assert_eq!((Vec::from_iter(sequences), viewer.view.gaps), (vec![1, 2, 3, 4, 5], 0));
 }
 
 #[tokio::test]
@@ -178,29 +233,40 @@ async fn relay_bounces_undeliverable_and_rejects_spoofed_records() {
 
 #[tokio::test]
 #[ignore = "runs nodes behind the relay"]
-async fn duplicate_node_is_rejected_while_first_is_connected() {
+async fn restarted_node_replaces_its_old_connection() {
     let relay = TestRelay::start().await;
     let mut first = TestConnection::join(&relay.peer_url(), Role::Node(N1), &test_tokens().node).await;
     assert_eq!(first.next_frame().await, Some(Frame::Welcome(Role::Node(N1))));
-    let second =
-        TestConnection::join(&relay.peer_url(), Role::Node(N1), &test_tokens().node).await.close_reason().await;
-    assert_eq!(second.map(|problem| problem.code), Some(ErrorCode::Taken));
-    drop(first);
-    with_timeout("the name is free", async {
-        loop {
-            let mut third = TestConnection::join(&relay.peer_url(), Role::Node(N1), &test_tokens().node).await;
-            if let Some(Frame::Welcome(_)) = third.next_frame().await {
-                break;
-            }
-        }
-    })
-    .await;
+    let mut second = TestConnection::join(&relay.peer_url(), Role::Node(N1), &test_tokens().node).await;
+    assert_eq!(second.next_frame().await, Some(Frame::Welcome(Role::Node(N1))));
+    assert_eq!(first.close_reason().await.map(|problem| problem.code), Some(ErrorCode::Replaced));
+
+    // The end of the old connection has not removed the new one.
+    let _host = connect_fake_host(&relay).await;
+    assert!(matches!(second.next_frame().await, Some(Frame::Cluster(_))));
     relay.stop().await;
 }
 
-async fn connect_fake_host(relay: &TestRelay) -> TestConnection {
-    let mut host = TestConnection::join(&relay.peer_url(), Role::Host, &test_tokens().host).await;
-    let cluster = ClusterInfo {
+#[tokio::test]
+#[ignore = "runs nodes behind the relay"]
+async fn node_that_dies_during_a_restart_of_the_relay_becomes_unknown() {
+    let relay = TestRelay::start_watching(Some(one_node())).await;
+    let mut node = TestConnection::join(&relay.peer_url(), Role::Node(N1), &test_tokens().node).await;
+    node.send(&records_frame(None, vec![new_record(N1, Some(N1), 1, restarted_node_state())])).await;
+    let mut viewer = Watcher::observer(&relay).await;
+    viewer
+        .wait_until("n1 runs", |view| {
+            !view.nodes.is_empty() && view.unknown_nodes().is_empty() && view.nodes[&N1].hard.is_some()
+        })
+        .await;
+
+    let new_relay = TestRelay::start_watching(Some(one_node())).await;
+    viewer.reconnect(&new_relay.live_url()).await;
+    viewer.wait_until("n1 is unknown", |view| view.unknown_nodes() == [N1]).await;
+}
+
+fn one_node() -> ClusterInfo {
+    ClusterInfo {
         id: 1,
         name: "test".into(),
         protocol: "raft".into(),
@@ -210,8 +276,12 @@ async fn connect_fake_host(relay: &TestRelay) -> TestConnection {
         epoch_unix_us: 0,
         abilities: Vec::new(),
         store: StoreKind::Memory,
-    };
-    host.send(&Frame::Cluster(cluster)).await;
+    }
+}
+
+async fn connect_fake_host(relay: &TestRelay) -> TestConnection {
+    let mut host = TestConnection::join(&relay.peer_url(), Role::Host, &test_tokens().host).await;
+    host.send(&Frame::Cluster(one_node())).await;
     assert_eq!(host.next_frame().await, Some(Frame::Welcome(Role::Host)));
     host
 }

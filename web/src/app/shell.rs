@@ -52,7 +52,7 @@ impl App {
         let props = toolbar::view::TitleProps {
             name: model.run_name(),
             is_live: model.run().is_live(),
-            is_disconnected: model.run().is_disconnected(),
+            is_disconnected: model.run().is_disconnected() || model.laboratory.is_reconnecting(),
             list: model.scenario_list.clone(),
             on_action: self.on_action.clone(),
         };

@@ -137,6 +137,20 @@ impl EventList {
         view.total = self.matches.len();
     }
 
+    /// Forgets the matches at these positions in the run, which a gap has replaced. The earlier ones move up to it.
+    pub(crate) fn forget_range(&mut self, positions: core::ops::Range<u64>) {
+        let shift = positions.end - positions.start - 1;
+        self.matches.retain(|hit| !positions.contains(&hit.position));
+        for hit in self.matches.iter_mut().filter(|hit| hit.position < positions.start) {
+            hit.position += shift;
+        }
+        if self.indexed_until < positions.end {
+            self.indexed_until = self.indexed_until.min(positions.start) + shift;
+        }
+        self.view.first = self.view.first.min(self.matches.len().saturating_sub(1));
+        self.selected = None;
+    }
+
     /// Finds the rows of the cursor and the selection, and formats the rendered rows if they have changed.
     pub(super) fn update_rows(&mut self, timeline: &Timeline, cursor_position: u64, selected: Option<RecordId>) {
         let passed = self.rows_before(timeline.dropped() + cursor_position);

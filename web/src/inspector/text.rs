@@ -285,6 +285,9 @@ pub fn role_question(view: &View, node: NodeId) -> String {
     if display.ring == RingStyle::Crossed {
         return format!("Why is {node} down?");
     }
+    if display.ring == RingStyle::Unknown {
+        return format!("Why is the state of {node} unknown?");
+    }
     let role = view_model::status_label(display, membership);
     let article = match (display.ring, node_view.status.role) {
         (RingStyle::Paused, _) => "",

@@ -162,7 +162,7 @@ fn node_details(id: NodeId, props: &Props) -> Html {
                 if let Some(attack_state) = &props.insight.attack { { definition_row(text::ATTACKS, attack_rows(attack_state, props)) } }
                 if let Some(verdict) = verdict { { definition_row(text::CONVICTED, html! { <span data-testid="verdict"><b>{ format_time(verdict.at) }</b>{ ": " }{ verdict.text }</span> }) } }
                 if let Some(threat) = view_model::threat_display(&props.view, node) { { definition_row(text::THREAT, html! { <span data-testid="threat"><b>{ threat.level }</b>{ ": " }{ threat.reasons }</span> }) } }
-                if props.view.change_mechanism() == ChangeMechanism::ByEpochs { { definition_row(text::EPOCH, text::epoch_status(node.epoch(), props.view.epoch, is_up)) } }
+                if props.view.change_mechanism() == ChangeMechanism::ByEpochs && node.liveness != Liveness::Unknown { { definition_row(text::EPOCH, text::epoch_status(node.epoch(), props.view.epoch, is_up)) } }
                 { definition_row(text::MEMBERSHIP, view_model::member_status_label(props.view.member_status_in(id, &cluster_members))) }
                 { definition_row(text::MEMBERS, view_model::membership_label(&members, &props.view.names)) }
                 if let Some(rounds) = rounds { { definition_row(text::HEARTBEAT, text::heartbeat_status(rounds, props.view.at)) } }

@@ -4,27 +4,38 @@
 //! (`#live=ROOM&token=…`). Once admitted, the tab stores the token and the fragment becomes `#live`, so a
 //! reload reconnects and a projector does not show the token. Without a token the page does not connect.
 //!
-//! Records arrive in batches, and each numbered command gets a response. The page offers only the commands that the
-//! cluster supports. The wire format is defined in core's `wire` module.
+//! Records arrive in blocks, and each numbered command gets a response. The page offers only the commands that the
+//! cluster supports. If the connection is lost, the page connects again and resumes the stream. The wire format is
+//! defined in core's `wire` module.
 
 use std::cell::RefCell;
-use std::rc::Rc;
+use std::rc::{Rc, Weak};
 
-use quorumscope_core::types::Time;
-use quorumscope_core::wire::{Capability, ClusterInfo, Frame, Hello, Records, Role, StoreKind};
+use quorumscope_core::record::Body;
+use quorumscope_core::types::{Time, TimeDelta};
+use quorumscope_core::wire::{
+    BlockPiece, BlockReader, Capability, ClusterInfo, ErrorCode, Frame, Hello, Problem, Role, StoreKind, WireError,
+};
 use wasm_bindgen::JsCast as _;
 use wasm_bindgen::prelude::*;
 use web_sys::{BinaryType, MessageEvent, WebSocket};
 use yew::Callback;
 
 use super::backlog::{Backlog, Delivery};
+use super::model::gaps::gap_record;
 use super::text;
+use crate::js;
 use crate::share::link::{self, Credentials, Target};
-use crate::source::{Capabilities, DeliverySizes, Request, Response, Source};
-use crate::{js, notice};
+use crate::source::{Capabilities, Connection, Request, Response, Source};
 
-/// The relay's WebSocket path for browsers.
-const RELAY_PATH: &str = "/live";
+/// The relay's WebSocket endpoint for browsers, relative to the page.
+const RELAY_PATH: &str = "live";
+
+/// The interval at which the page checks its connection, and opens a new one if it has none, in milliseconds.
+const CHECK_INTERVAL_MS: i32 = 1_000;
+
+/// The relay sends a frame each second. A connection that is silent for this many checks is given up.
+const MAX_SILENT_CHECKS: u64 = 10;
 
 /// The fragment that joins the remembered cluster.
 const LIVE_FRAGMENT: &str = "#live";
@@ -35,24 +46,22 @@ const STORAGE_KEY: &str = "quorumscope.live";
 /// The address and the credentials of a live cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Attachment {
-    /// The relay, as `ws://host/live`.
+    /// The relay, as `ws://host/live`, or with a proxy's path before `live`.
     pub url: String,
     /// The name of the relay room.
     pub room: String,
-    /// The token that authenticates the page as a controller.
+    /// The token that authenticates the page as a controller, or as an observer.
     pub token: String,
 }
 
 impl Attachment {
-    /// Reads `#live=ROOM&token=TOKEN`, or `#live` for what this tab remembers. The relay is the page's own host.
+    /// Reads `#live=ROOM&token=TOKEN`, or `#live` for what this tab remembers. The relay has served the page.
     #[must_use]
     pub fn from_url() -> Option<Self> {
         let Target::Live(credentials) = link::parse(&js::fragment()).target else { return None };
         let stored_credentials = || parse_credentials(&js::tab::load_session(STORAGE_KEY)?);
         let Credentials { room, token } = credentials.or_else(stored_credentials).unwrap_or_default();
-        let (host, is_encrypted) = js::host()?;
-        let scheme = if is_encrypted { "wss" } else { "ws" };
-        Some(Self { url: format!("{scheme}://{host}{RELAY_PATH}"), room, token })
+        Some(Self { url: js::resolve_url(RELAY_PATH)?.replacen("http", "ws", 1), room, token })
     }
 
     /// Returns the error message for a failed connection. Empty if the URL names no cluster.
@@ -83,144 +92,286 @@ const BACKGROUND_COMMAND: u64 = 0;
 
 /// A connection to a live cluster.
 pub struct LiveSource {
-    socket: Option<WebSocket>,
-    state: Rc<RefCell<ConnectionState>>,
-    _listeners: Vec<Closure<dyn FnMut(JsValue)>>,
+    session: Rc<RefCell<Session>>,
 }
 
-#[derive(Default)]
-struct ConnectionState {
+/// An open or opening WebSocket. Dropping it closes it without an event.
+struct Socket {
+    socket: WebSocket,
+    _listeners: [Closure<dyn FnMut(JsValue)>; 3],
+}
+
+/// The state that outlasts a connection.
+struct Session {
+    attachment: Attachment,
+    respond: Callback<Response>,
+    socket: Option<Socket>,
+    /// The responses to emit once the session is no longer borrowed.
+    responses: Vec<Response>,
     /// The number of the user's latest command.
     command_number: u64,
-    /// The time up to which the stream is complete.
+    /// The role that the relay has granted on this connection.
+    role: Option<Role>,
+    /// Whether the relay has described a cluster on this connection.
+    has_cluster: bool,
+    /// Whether the relay has accepted the token on any connection.
+    was_admitted: bool,
+    /// Whether the page has given up.
+    has_ended: bool,
+    /// The relay's error on this connection, which it closes next.
+    problem: Option<Problem>,
+    silent_checks: u64,
+    relay_lag: TimeDelta,
+    reported_connection: Connection,
+    /// The ID of the cluster, and the epoch from which the page counts.
+    cluster: Option<(u64, u64)>,
+    /// The microseconds by which the relay's epoch is later than the page's. A relay that restarts counts anew.
+    epoch_shift: i64,
+    reader: BlockReader,
+    /// The position in the relay's stream after the last block of the present.
+    position: Option<u64>,
+    /// Whether the present has yet to continue on this connection.
+    is_resuming: bool,
+    /// The time of the newest record.
     known_until: Time,
     backlog: Backlog,
-    /// The relay's last error. If the relay then closes the connection, this is the reason.
-    last_error: Option<String>,
-    /// Whether the relay has accepted the token.
-    is_admitted: bool,
 }
 
 impl LiveSource {
     /// Connects to the relay. The result is reported through `respond`.
     #[must_use]
     pub fn open(attachment: Attachment, respond: Callback<Response>) -> Self {
-        let state = Rc::new(RefCell::new(ConnectionState::default()));
-        let socket = if attachment.token.is_empty() { None } else { WebSocket::new(&attachment.url).ok() };
-        let Some(socket) = socket else {
-            respond.emit(Response::Detached { reason: attachment.connection_error().into() });
-            return Self { socket: None, state, _listeners: Vec::new() };
-        };
-        socket.set_binary_type(BinaryType::Arraybuffer);
-        let hello = Frame::Hello(Hello {
-            role: Role::Controller,
-            room: attachment.room,
-            token: attachment.token,
+        let session = Rc::new(RefCell::new(Session {
+            attachment,
+            respond,
+            socket: None,
+            responses: Vec::new(),
+            command_number: 0,
+            role: None,
+            has_cluster: false,
+            was_admitted: false,
+            has_ended: false,
+            problem: None,
+            silent_checks: 0,
+            relay_lag: TimeDelta(0),
+            reported_connection: Connection::default(),
             cluster: None,
-        });
+            epoch_shift: 0,
+            reader: BlockReader::default(),
+            position: None,
+            is_resuming: false,
+            known_until: Time(0),
+            backlog: Backlog::default(),
+        }));
+        with_session(&Rc::downgrade(&session), Session::check_connection);
+        Self { session }
+    }
+}
 
-        let on_open = {
-            let socket = socket.clone();
-            Closure::<dyn FnMut(JsValue)>::new(move |_| send_frame(&socket, &hello))
-        };
-        let on_message = {
-            let state = Rc::clone(&state);
-            let respond = respond.clone();
-            Closure::<dyn FnMut(JsValue)>::new(move |event: JsValue| {
-                let bytes = event.dyn_into::<MessageEvent>().ok().map(|event| event.data());
-                let Some(bytes) = bytes.filter(|data| data.is_instance_of::<js_sys::ArrayBuffer>()) else { return };
-                let bytes = js_sys::Uint8Array::new(&bytes).to_vec();
-                match Frame::decode(&bytes) {
-                    Ok(frame) => on_frame(frame, bytes.len(), &state, &respond),
-                    Err(error) => respond.emit(Response::Failed { reason: error.to_string() }),
-                }
+type WeakSession = Weak<RefCell<Session>>;
+
+/// Runs `handler`, unless the source has been dropped. A response may cause a request, so it is emitted afterwards.
+fn with_session(weak: &WeakSession, handler: impl FnOnce(&mut Session, &WeakSession)) {
+    let Some(session) = weak.upgrade() else { return };
+    let mut session = session.borrow_mut();
+    handler(&mut session, weak);
+    let responses = core::mem::take(&mut session.responses);
+    let respond = session.respond.clone();
+    drop(session);
+    responses.into_iter().for_each(|response| respond.emit(response));
+}
+
+fn call_later(weak: &WeakSession, milliseconds: i32, handler: fn(&mut Session, &WeakSession)) {
+    let weak = weak.clone();
+    js::set_timeout(milliseconds, move || with_session(&weak, handler));
+}
+
+impl Session {
+    fn check_connection(&mut self, weak: &WeakSession) {
+        self.silent_checks += 1;
+        if self.socket.is_some() && self.was_admitted && self.silent_checks > MAX_SILENT_CHECKS {
+            self.on_close(weak);
+        }
+        if self.has_ended {
+            return;
+        }
+        if self.socket.is_none() {
+            self.connect(weak);
+        }
+        self.report_connection();
+        call_later(weak, CHECK_INTERVAL_MS, Self::check_connection);
+    }
+
+    fn connect(&mut self, weak: &WeakSession) {
+        let socket = if self.attachment.token.is_empty() { None } else { WebSocket::new(&self.attachment.url).ok() };
+        let Some(socket) = socket else { return self.end(self.attachment.connection_error().into()) };
+        let listener = |handler: fn(&mut Self, &WeakSession, JsValue)| {
+            let weak = weak.clone();
+            Closure::<dyn FnMut(JsValue)>::new(move |event| {
+                with_session(&weak, |session, weak| handler(session, weak, event))
             })
         };
-        let on_close = {
-            let state = Rc::clone(&state);
-            Closure::<dyn FnMut(JsValue)>::new(move |_| {
-                let mut state = state.borrow_mut();
-                let problem = state.last_error.take();
-                let is_admitted = state.is_admitted;
-                drop(state);
-                let reason = match problem {
-                    Some(problem) if !is_admitted => {
-                        js::tab::remove_session(STORAGE_KEY);
-                        text::connection_rejected(&problem)
-                    }
-                    Some(problem) => problem,
-                    None if is_admitted => notice::text::DISCONNECTED.into(),
-                    None => text::NO_RESPONSE.into(),
-                };
-                respond.emit(Response::Detached { reason });
-            })
-        };
-
+        let on_open = listener(|session, _, _| session.send_hello());
+        let on_message = listener(Self::on_message);
+        let on_close = listener(|session, weak, _| session.on_close(weak));
+        socket.set_binary_type(BinaryType::Arraybuffer);
         socket.set_onopen(Some(on_open.as_ref().unchecked_ref()));
         socket.set_onmessage(Some(on_message.as_ref().unchecked_ref()));
         socket.set_onclose(Some(on_close.as_ref().unchecked_ref()));
-        Self { socket: Some(socket), state, _listeners: vec![on_open, on_message, on_close] }
+        self.socket = Some(Socket { socket, _listeners: [on_open, on_message, on_close] });
+        self.silent_checks = 0;
     }
-}
 
-/// Translates a relay frame into a `Response`.
-fn on_frame(frame: Frame, wire_bytes: usize, state: &Rc<RefCell<ConnectionState>>, respond: &Callback<Response>) {
-    match frame {
-        Frame::Cluster(cluster) => respond.emit(Response::Attached { capabilities: capabilities_of(&cluster) }),
-        Frame::Records(Records { at, records, .. }) => {
-            let newest = records.iter().map(|record| record.at).max().unwrap_or_default();
-            let known_until = at.max(newest).max(state.borrow().known_until);
-            state.borrow_mut().known_until = known_until;
-            let delivery = state.borrow_mut().backlog.push(records, wire_bytes, known_until, js::now_ms());
-            match delivery {
-                Delivery::Now => deliver_backlog(state, respond),
-                Delivery::After(milliseconds) => {
-                    let state = Rc::clone(state);
-                    let respond = respond.clone();
-                    js::set_timeout(milliseconds, move || deliver_backlog(&state, &respond));
-                }
-                Delivery::Scheduled => {}
+    fn send_hello(&self) {
+        let Attachment { room, token, .. } = self.attachment.clone();
+        let hello = Hello { role: Role::Controller, room, token, cluster: None };
+        self.send(&match self.position {
+            Some(position) => Frame::Rejoin { hello, position },
+            None => Frame::Hello(hello),
+        });
+    }
+
+    fn send(&self, frame: &Frame) {
+        if let Some(Socket { socket, .. }) = &self.socket {
+            // A closing socket reports that with its own event.
+            let _ = socket.send_with_u8_array(&frame.encode());
+        }
+    }
+
+    fn on_close(&mut self, weak: &WeakSession) {
+        self.socket = None;
+        self.role = None;
+        self.reader = BlockReader::default();
+        self.deliver(weak);
+        match self.problem.take() {
+            Some(problem) if problem.code == ErrorCode::NotAdmitted => {
+                js::tab::remove_session(STORAGE_KEY);
+                self.end(text::connection_rejected(&problem.text));
+            }
+            Some(problem) if !self.was_admitted => self.end(text::connection_rejected(&problem.text)),
+            Some(problem) if problem.code == ErrorCode::WrongCluster => self.end(problem.text),
+            None if !self.was_admitted => {
+                self.has_ended = true;
+                // A script cannot read why a WebSocket was refused, but an HTTP request meets the same checks.
+                let weak = weak.clone();
+                js::read_rejection(RELAY_PATH, move |rejection| {
+                    with_session(&weak, |session, _| session.end(rejection.unwrap_or(text::NO_RESPONSE.into())));
+                });
+            }
+            Some(_) | None => self.report_connection(),
+        }
+    }
+
+    fn end(&mut self, reason: String) {
+        self.socket = None;
+        self.has_ended = true;
+        self.responses.push(Response::Detached { reason });
+    }
+
+    fn report_connection(&mut self) {
+        let connection = if self.role.is_none() && self.was_admitted {
+            Connection::Lost
+        } else if self.role.is_some() && !self.has_cluster {
+            Connection::NoCluster
+        } else {
+            // The relay does not see how long the page takes to read a frame, and cannot report a silence.
+            let lag_seconds = (self.relay_lag.0 / 1_000_000).max(self.backlog.lag_ms as u64 / 1_000);
+            Connection::Open { lag_seconds: lag_seconds + self.silent_checks.saturating_sub(2) }
+        };
+        if core::mem::replace(&mut self.reported_connection, connection) != connection {
+            self.responses.push(Response::Connection(connection));
+        }
+    }
+
+    fn on_message(&mut self, weak: &WeakSession, event: JsValue) {
+        let data = event.dyn_into::<MessageEvent>().ok().map(|event| event.data());
+        let Some(data) = data.filter(JsValue::is_instance_of::<js_sys::ArrayBuffer>) else { return };
+        self.silent_checks = 0;
+        if let Err(error) =
+            Frame::decode(&js_sys::Uint8Array::new(&data).to_vec()).and_then(|frame| self.on_frame(weak, frame))
+        {
+            self.end(error.to_string());
+        }
+    }
+
+    fn on_frame(&mut self, weak: &WeakSession, frame: Frame) -> Result<(), WireError> {
+        match frame {
+            Frame::Welcome(role) => self.on_welcome(role),
+            Frame::Cluster(cluster) => self.on_cluster(&cluster),
+            Frame::Block(piece) => return self.on_piece(weak, &piece),
+            Frame::Filled(gap) => {
+                self.backlog.complete(gap);
+                self.deliver(weak);
+            }
+            Frame::Lag(lag) => self.relay_lag = lag,
+            Frame::Done { number: BACKGROUND_COMMAND, .. } => {}
+            Frame::Done { problem: Some(problem), .. } => {
+                self.responses.push(Response::Rejected { reason: problem.text })
+            }
+            Frame::Done { problem: None, .. } => {
+                self.responses.push(Response::Executed { at: self.known_until, scenario: String::new() });
+            }
+            Frame::Problem(problem) => self.problem = Some(problem),
+            // The other frames are not meant for a viewer.
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn on_welcome(&mut self, role: Role) {
+        self.role = Some(role);
+        self.was_admitted = true;
+        self.is_resuming = self.position.is_some();
+        self.relay_lag = TimeDelta(0);
+        self.has_cluster = false;
+        self.backlog.on_connected();
+        let fragment = js::fragment();
+        let route = link::parse(&fragment);
+        if matches!(route.target, Target::Live(Some(_))) && js::tab::store_session(STORAGE_KEY, &fragment) {
+            js::set_fragment(&link::with_lecture(LIVE_FRAGMENT, route.lecture), false);
+        }
+    }
+
+    fn on_cluster(&mut self, cluster: &ClusterInfo) {
+        let (id, epoch) = *self.cluster.get_or_insert((cluster.id, cluster.epoch_unix_us));
+        if id != cluster.id {
+            return self.end(text::OTHER_CLUSTER.into());
+        }
+        self.epoch_shift = cluster.epoch_unix_us.checked_signed_diff(epoch).unwrap_or(0);
+        let capabilities =
+            if self.role == Some(Role::Controller) { capabilities_of(cluster) } else { Capabilities::LIVE };
+        self.responses.push(Response::Attached { capabilities });
+        self.has_cluster = true;
+        self.report_connection();
+    }
+
+    fn on_piece(&mut self, weak: &WeakSession, piece: &BlockPiece) -> Result<(), WireError> {
+        let mut records = self.reader.read(piece)?;
+        for record in &mut records {
+            record.at = Time(record.at.0.saturating_add_signed(self.epoch_shift));
+        }
+        if piece.gap.is_none()
+            && let Some((first, last)) = records.first().zip(records.last())
+        {
+            self.position = piece.next_position;
+            let interrupted_at = self.known_until;
+            self.known_until = self.known_until.max(last.at);
+            // A relay that has restarted begins a new stream, and cannot know what the page has missed.
+            if core::mem::take(&mut self.is_resuming) && matches!(first.body, Body::Began(_)) {
+                records.insert(0, gap_record(interrupted_at, None));
             }
         }
-        Frame::Done { number: BACKGROUND_COMMAND, .. } => {}
-        Frame::Done { problem: Some(problem), .. } => respond.emit(Response::Rejected { reason: problem.text }),
-        Frame::Problem(problem) => {
-            state.borrow_mut().last_error = Some(problem.text.clone());
-            respond.emit(Response::Rejected { reason: problem.text });
-        }
-        Frame::Done { problem: None, .. } => {
-            respond.emit(Response::Executed { at: state.borrow().known_until, scenario: String::new() });
-        }
-        Frame::Welcome(_) => {
-            state.borrow_mut().is_admitted = true;
-            let fragment = js::fragment();
-            let route = link::parse(&fragment);
-            if matches!(route.target, Target::Live(Some(_))) && js::tab::store_session(STORAGE_KEY, &fragment) {
-                js::set_fragment(&link::with_lecture(LIVE_FRAGMENT, route.lecture), false);
-            }
-        }
-        // These are not meant for a controller, so ignore them.
-        Frame::Hello(_)
-        | Frame::Peer(_)
-        | Frame::Request(_)
-        | Frame::Read(_)
-        | Frame::Signed(_)
-        | Frame::Answer(_)
-        | Frame::Returned { .. }
-        | Frame::Resync { .. }
-        | Frame::Command { .. }
-        | Frame::Links { .. }
-        | Frame::Joined(_)
-        | Frame::Left(_) => {}
-    }
-}
 
-fn deliver_backlog(state: &RefCell<ConnectionState>, respond: &Callback<Response>) {
-    let known_until = state.borrow().known_until;
-    let (records, wire_bytes) = state.borrow_mut().backlog.take();
-    if !records.is_empty() {
-        let sizes = DeliverySizes { wire_bytes, heap_bytes: crate::heap::allocated_bytes() };
-        respond.emit(Response::Streamed { records, known_until, sizes });
+        match self.backlog.push(piece.gap, records, piece.bytes.len(), piece.sent, js::now_ms()) {
+            Delivery::Now => self.deliver(weak),
+            Delivery::After(milliseconds) => call_later(weak, milliseconds, Self::deliver),
+            Delivery::Scheduled => {}
+        }
+        Ok(())
+    }
+
+    fn deliver(&mut self, _: &WeakSession) {
+        self.responses.extend(self.backlog.take(self.known_until, crate::heap::allocated_bytes()));
     }
 }
 
@@ -242,29 +393,26 @@ fn capabilities_of(cluster: &ClusterInfo) -> Capabilities {
     }
 }
 
-fn send_frame(socket: &WebSocket, frame: &Frame) {
-    // A closing socket reports that with its own event.
-    let _ = socket.send_with_u8_array(&frame.encode());
-}
-
 impl Source for LiveSource {
     fn request(&mut self, request: Request) {
-        match request {
-            Request::Execute { command, .. } => {
-                let mut state = self.state.borrow_mut();
-                state.command_number += 1;
-                if let Some(socket) = &self.socket {
-                    send_frame(socket, &Frame::Command { number: state.command_number, command });
-                }
+        with_session(&Rc::downgrade(&self.session), |session, _| match request {
+            Request::Execute { .. } if session.role.is_none() => {
+                session.responses.push(Response::Rejected { reason: text::NOT_CONNECTED.into() });
             }
-            Request::Background(command) => {
-                if let Some(socket) = &self.socket {
-                    send_frame(socket, &Frame::Command { number: BACKGROUND_COMMAND, command });
-                }
+            Request::Execute { command, .. } => {
+                session.command_number += 1;
+                session.send(&Frame::Command { number: session.command_number, command });
+            }
+            Request::Background(command) if session.role.is_some() => {
+                session.send(&Frame::Command { number: BACKGROUND_COMMAND, command });
             }
             // A live cluster cannot be replayed or run ahead.
-            Request::Open { .. } | Request::Until(_) | Request::Search(..) | Request::Second { .. } => {}
-        }
+            Request::Background(_)
+            | Request::Open { .. }
+            | Request::Until(_)
+            | Request::Search(..)
+            | Request::Second { .. } => {}
+        });
     }
 
     fn capabilities(&self) -> Capabilities {
@@ -272,15 +420,13 @@ impl Source for LiveSource {
     }
 }
 
-impl Drop for LiveSource {
+impl Drop for Socket {
     fn drop(&mut self) {
-        if let Some(socket) = &self.socket {
-            socket.set_onopen(None);
-            socket.set_onmessage(None);
-            socket.set_onclose(None);
-            // The socket may already be closed.
-            let _ = socket.close();
-        }
+        self.socket.set_onopen(None);
+        self.socket.set_onmessage(None);
+        self.socket.set_onclose(None);
+        // The socket may already be closed.
+        let _ = self.socket.close();
     }
 }
 

@@ -12,12 +12,24 @@ use quorumscope_lab::sim::Simulation;
 use quorumscope_lab::state::Liveness;
 use quorumscope_view::view_model::{self, MessageKind};
 
+use super::model::gaps::gap_record;
+use super::model::slow_motion::SlowMotionDetector;
 use super::model::{Pacing, PeriodKind, SlowMotionPeriod, history, pacer};
 use crate::model::cursor::to_record_time;
 use crate::model::faults::{Fault, Outage};
 use crate::model::{Action, Effect, Model};
 use crate::scene::motion::{Micros, Pace, progress};
 use crate::source::{Capabilities, DeliverySizes, Request, Response};
+use crate::traces::restatement::restate;
+use quorumscope_core::record::Reporting;
+use quorumscope_core::types::{RecordId, TimeDelta};
+use quorumscope_core::wire::RELAY;
+use quorumscope_lab::protocols::ProtocolName;
+use quorumscope_lab::state::NodeView;
+use quorumscope_lab::trace;
+use quorumscope_view::View;
+use quorumscope_view::captions::Episode;
+use quorumscope_view::timeline::{MarkKind, Timeline};
 
 const PROTOCOLS: [&str; 5] = ["raft", "paxos", "pbft", "hotstuff", "hybrid"];
 const FRAME_MS: u64 = 50;
@@ -614,4 +626,177 @@ fn full_heap_evicts_old_records() {
     let retained = live.model.run().cursor.records();
     assert!((4_000..5_500).contains(&retained.len()), "{}", retained.len());
     assert!(matches!(retained[0].body, Body::Began(_)));
+}
+
+/// Cuts a simulated run into segments, as the relay and the nodes would. There is a crash and a restart in the fourth.
+fn segmented_stream(protocol: &str, segment_count: u64) -> Vec<Vec<Record>> {
+    let mut live = LiveFixture::new(protocol, DAEMON_CLUSTER, "operations = 10000\nthink = '100ms'");
+    let mut view = View::default();
+    let mut segments = Vec::new();
+    for number in 0..segment_count {
+        let start = Time(number * 3_000_000);
+        let mut records = Vec::new();
+        if number == 0 {
+            live.cluster.run_until(start);
+            records = live.cluster.take_records();
+            records.insert(1, Record { body: Body::SegmentBegan { unix_us: 0 }, ..records[0].clone() });
+            records[1].id.origin = RELAY;
+        } else {
+            let is_restated = |record: &Record| !matches!(record.body, Body::Began(_) | Body::Gap { .. });
+            records.extend(restate(&view, 0, start).into_iter().filter(is_restated));
+            for (offset, record) in (0..).zip(&mut records) {
+                record.id = RecordId { origin: RELAY, sequence: number * 1_000 + offset };
+            }
+        }
+        if number == 3 {
+            live.cluster.run_until(start + TimeDelta::from_millis(1_200));
+            live.execute(&Command::Crash(NodeId(4)));
+            live.cluster.run_until(start + TimeDelta::from_millis(1_400));
+            live.execute(&Command::Restart(NodeId(4)));
+        }
+        live.cluster.run_until(start + TimeDelta::from_millis(2_999));
+        records.extend(live.cluster.take_records());
+        records.iter().for_each(|record| view.fold(record));
+        segments.push(records);
+    }
+    segments
+}
+
+fn stream(model: &mut Model, records: Vec<Record>, sizes: DeliverySizes) {
+    let known_until = records.last().unwrap().at;
+    model.update(Action::Response(Response::Streamed { records, known_until, sizes }));
+}
+
+/// The episodes up to `seconds`.
+fn episodes_of(model: &Model, seconds: u64) -> Vec<String> {
+    let cursor = &model.run().cursor;
+    let end = cursor.timeline.dropped() + cursor.timeline.position_at(Time(seconds * 1_000_000));
+    let episodes = cursor.narrator.episodes(end, 100, cursor.timeline.end_view(), Default::default());
+    let describe = |episode: Episode| {
+        let record = cursor.timeline.record(episode.position - cursor.timeline.dropped()).unwrap();
+        assert_eq!(record.at, episode.at, "{episode:?}");
+        episode.text
+    };
+    episodes.into_iter().map(describe).collect()
+}
+
+#[test]
+fn incident_outlives_the_routine_segments_after_it() {
+    for protocol in ["raft", "pbft"] {
+        let segments = segmented_stream(protocol, 40);
+        let mut whole = Timeline::new();
+        whole.push(segments.concat());
+        let record_bytes = history::MAX_BYTES / (whole.len() as usize / 4);
+        let mut model = Model::new(DAEMON_CLUSTER, Pace::Smooth);
+        for records in segments {
+            let heap_bytes = model.run().cursor.timeline.len() as usize * record_bytes;
+            stream(&mut model, records, DeliverySizes { wire_bytes: history::GRACE_WIRE_BYTES, heap_bytes });
+        }
+
+        assert!(episodes_of(&model, 18).iter().any(|text| text.contains("n4 crashed")), "{protocol}");
+        let cursor = &mut model.laboratory.player.run_mut().cursor;
+        assert!(cursor.timeline.len() < whole.len() / 3, "{protocol}");
+        assert!(matches!(cursor.marks.gaps[..], [_] | [_, _]), "adjacent gaps merge: {:?}", cursor.marks.gaps);
+        let crash = *cursor.timeline.marks().iter().find(|mark| mark.kind == MarkKind::Crash).unwrap();
+        assert!(matches!(cursor.timeline.record(crash.position - 1).unwrap().body, Body::Crashed { .. }));
+
+        // Outside the gaps, each node's state is that of the unbroken stream.
+        for millis in (9_100..12_000).chain(105_100..120_000).step_by(500) {
+            cursor.seek(Micros::from_millis(f64::from(millis)), Micros::ZERO);
+            let expected = whole.view_at(whole.position_at(to_record_time(cursor.time)));
+            for (id, node) in &cursor.view.nodes {
+                let state_of =
+                    |node: &NodeView| (node.liveness, node.status.commit, node.status.term, node.last_index());
+                assert_eq!(state_of(node), state_of(&expected.nodes[id]), "{protocol}, {millis} ms, {id}");
+            }
+        }
+        let file = trace::write(trace::Header::recording(protocol, "test"), &cursor.records());
+        assert_eq!(trace::read(&file).unwrap().1.len() as u64, cursor.timeline.len(), "{protocol}");
+    }
+}
+
+#[test]
+fn history_arrives_after_the_present_and_fills_its_gap() {
+    let segments = segmented_stream("raft", 6);
+    let mut expected = Model::new(DAEMON_CLUSTER, Pace::Smooth);
+    stream(&mut expected, segments.concat(), DeliverySizes::default());
+
+    let mut model = Model::new(DAEMON_CLUSTER, Pace::Smooth);
+    let gap = gap_record(Time(0), Some(1));
+    stream(&mut model, [&[segments[0][0].clone(), gap.clone()], &segments[5][..]].concat(), DeliverySizes::default());
+    model.update(Action::Frame(FRAME_MS as f64));
+    let time = model.run().cursor.time;
+    for (number, records) in segments[..5].iter().enumerate() {
+        assert!(!episodes_of(&model, 18).iter().any(|text| text.contains("crashed")));
+        let records = records[usize::from(number == 0)..].to_vec();
+        model.update(Action::Response(Response::Backfilled { gap: gap.id, records, is_complete: number == 4 }));
+    }
+
+    let ids = |model: &Model| Vec::from_iter(model.run().cursor.records().into_iter().map(|record| record.id));
+    assert_eq!(ids(&model), ids(&expected));
+    assert_eq!(episodes_of(&model, 18), episodes_of(&expected, 18));
+    assert_eq!((model.run().cursor.time, &model.run().cursor.marks.gaps), (time, &Vec::new()));
+}
+
+/// The stream's times mix the nodes' clocks with the delays of their reports.
+#[test]
+fn durations_do_not_depend_on_the_times_of_the_stream() {
+    for protocol in PROTOCOLS {
+        let durations = |stretch: u64| {
+            let mut live = LiveFixture::new(protocol, DAEMON_CLUSTER, "operations = 20\nthink = '100ms'");
+            live.cluster.run_until(Time(3_000_000));
+            let mut records = live.cluster.take_records();
+            records.iter_mut().for_each(|record| record.at = Time(record.at.0 * stretch));
+            let mut detector = SlowMotionDetector::default();
+            let protocol = ProtocolName::named(protocol).unwrap();
+            let periods = records.iter().filter_map(|record| detector.observe(record, protocol));
+            Vec::from_iter(
+                periods
+                    .filter(|period| matches!(period.kind, PeriodKind::Request(_)))
+                    .map(|period| period.duration.unwrap()),
+            )
+        };
+        assert!(!durations(1).is_empty(), "{protocol}");
+        assert_eq!(durations(1), durations(3), "{protocol}");
+    }
+}
+
+#[test]
+fn node_without_a_connection_is_unknown_and_not_a_missing_vote() {
+    for protocol in PROTOCOLS {
+        let segments = segmented_stream(protocol, 2);
+        let mut model = Model::new(DAEMON_CLUSTER, Pace::Smooth);
+        let last = segments[0].last().unwrap().clone();
+        stream(&mut model, segments[0].clone(), DeliverySizes::default());
+        for node in 1..=4 {
+            let id = RecordId { origin: RELAY, sequence: 10 + u64::from(node) };
+            let body = Body::Reporting(Reporting::Disconnected);
+            stream(
+                &mut model,
+                vec![Record { id, cause: None, node: Some(NodeId(node)), body, ..last.clone() }],
+                DeliverySizes::default(),
+            );
+            let view = model.run().cursor.timeline.end_view();
+            assert_eq!((view.unknown_nodes().len(), view.explain_stall()), (node as usize, None), "{protocol}");
+        }
+        stream(&mut model, segments[1].clone(), DeliverySizes::default());
+
+        let timeline = &model.run().cursor.timeline;
+        assert_eq!(timeline.end_view().unknown_nodes(), []);
+        assert_eq!(timeline.terms().last().unwrap().to, None, "{protocol}: the leader still leads");
+        let is_false = |kind| matches!(kind, MarkKind::Crash | MarkKind::Restart | MarkKind::Leader | MarkKind::Fault);
+        assert!(!timeline.marks().iter().any(|mark| mark.at >= last.at && is_false(mark.kind)), "{protocol}");
+        assert!(episodes_of(&model, 18).iter().any(|text| text.contains("had not crashed")), "{protocol}");
+    }
+}
+
+#[test]
+fn gap_starts_at_the_last_record_before_it() {
+    let segments = segmented_stream("raft", 3);
+    let mut model = Model::new(DAEMON_CLUSTER, Pace::Smooth);
+    stream(&mut model, segments[0].clone(), DeliverySizes::default());
+    let period = (segments[0].last().unwrap().at, segments[2][0].at);
+    stream(&mut model, [&[gap_record(period.1, Some(1))], &segments[2][..]].concat(), DeliverySizes::default());
+    let marks = &model.run().cursor.marks;
+    assert_eq!((&marks.gaps[..], marks.unbroken_seconds), (&[period][..], Some(2)));
 }

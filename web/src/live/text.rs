@@ -1,7 +1,7 @@
 //! Text for a live cluster: connecting, what to try, browser tabs, and warnings about stale or missing records.
 
 use quorumscope_core::record::{Endpoint, Names};
-use quorumscope_core::types::Time;
+use quorumscope_core::types::{Time, TimeDelta};
 use quorumscope_lab::protocols::ProtocolName;
 
 use super::model::{PeriodKind, SlowMotionPeriod};
@@ -50,10 +50,37 @@ pub fn connection_ended(last: Time) -> String {
     format!("The connection ended at {}. You can still rewind through the recording.", format_time(last))
 }
 
-/// How far back the page's recording of a live cluster reaches.
+/// The page has lost the relay, and is trying to reach it again.
 #[must_use]
-pub fn history_length(seconds: u64) -> String {
-    if seconds < 120 { format!("History: {seconds} s.") } else { format!("History: {} min.", seconds / 60) }
+pub fn reconnecting(last: Time) -> String {
+    format!("The connection to the relay was lost at {}. The page is reconnecting.", format_time(last))
+}
+
+/// The page cannot send a command.
+pub const NOT_CONNECTED: &str = "The command was not sent, because the page is reconnecting to the relay.";
+/// The relay shows a cluster other than the recorded one.
+pub const OTHER_CLUSTER: &str = "The relay now shows another cluster; reload the page to watch it.";
+/// The status and the warning while the relay knows no cluster.
+pub const WAITING: &str = "Waiting";
+/// See [`WAITING`].
+pub const NO_NODES: &str = "No node has reported to the relay since it started, so their present state is unknown.";
+/// The status while the page has no connection.
+pub const RECONNECTING: &str = "Reconnecting";
+
+/// The status of a view whose records arrive late.
+#[must_use]
+pub fn lag(seconds: u64) -> String {
+    format!("{seconds}\u{a0}s behind")
+}
+
+/// How far back the page's recording of a live cluster reaches, and how far without a gap.
+#[must_use]
+pub fn history_length(seconds: u64, unbroken_seconds: Option<u64>) -> String {
+    let format = |seconds| if seconds < 600 { format!("{seconds} s") } else { format!("{} min", seconds / 60) };
+    match unbroken_seconds {
+        Some(unbroken) => format!("History: {}, the last {} unbroken.", format(seconds), format(unbroken)),
+        None => format!("History: {}.", format(seconds)),
+    }
 }
 
 /// Warning shown while the cursor is in a gap in the records.
@@ -97,7 +124,7 @@ pub fn real_duration(period: &SlowMotionPeriod, protocol: ProtocolName, names: &
         }
         PeriodKind::Request(_) => "This request".into(),
     };
-    let micros = (period.end - period.start).0;
+    let Some(TimeDelta(micros)) = period.duration else { return format!("{subject}.") };
     match micros {
         ..1_000 => format!("{subject} took {micros}\u{a0}µs."),
         1_000..1_000_000 => format!("{subject} took {:.1}\u{a0}ms.", micros as f64 / 1e3),

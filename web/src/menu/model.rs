@@ -188,7 +188,7 @@ impl Model {
         if capabilities.crash {
             items.push(match node.liveness {
                 Liveness::Up | Liveness::Paused => command_item("menu-crash", text::CRASH, Command::Crash(id)),
-                Liveness::Down | Liveness::Crashed | Liveness::Halted => {
+                Liveness::Down | Liveness::Crashed | Liveness::Halted | Liveness::Unknown => {
                     command_item("menu-restart", text::RESTART, Command::Restart(id))
                 }
             });

@@ -3,10 +3,11 @@
 //! A cursor consists of a time and a position, which is the number of records applied to the view. The page renders the
 //! view at that position, animated to that time. A step moves by one event, including all the records that it causes.
 
+use core::ops::Range;
 use std::sync::Arc;
 
 use quorumscope_core::entry::EntryKind;
-use quorumscope_core::record::{Body, Names, Record};
+use quorumscope_core::record::{Body, Names, Record, Segments};
 use quorumscope_core::types::{LogIndex, NodeId, Term, Time};
 use quorumscope_figure::pacing::StepCache;
 use quorumscope_lab::protocols::ProtocolName;
@@ -37,6 +38,8 @@ pub struct Cursor {
     /// The marks for which `step_cache` is valid.
     pub(crate) steps_key: Shared<Marks>,
     gaps: Gaps,
+    /// The segments of a live stream.
+    pub(crate) segments: Segments,
     /// The descriptions of some marks, by their position in the run.
     mark_words: Vec<(u64, String)>,
     /// The position in the run up to which marks have been described.
@@ -120,6 +123,8 @@ pub struct Marks {
     pub records: u64,
     /// The time that they span, in whole seconds.
     pub duration_seconds: u64,
+    /// The time since the last gap, if there is one.
+    pub unbroken_seconds: Option<u64>,
     /// Descriptions of some marks, by position.
     pub words: Vec<(u64, String)>,
     /// Whether winning a ballot does not make a node a leader, as in single-decree Paxos.
@@ -154,6 +159,7 @@ impl Default for Cursor {
             step_cache: StepCache::default(),
             steps_key: Shared::default(),
             gaps: Gaps::default(),
+            segments: Segments::default(),
             mark_words: Vec::new(),
             described_until: 0,
             is_leaderless: None,
@@ -184,6 +190,7 @@ impl Cursor {
         self.timeline = Timeline::compressed();
         self.narrator = Narrator::default();
         self.gaps = Gaps::default();
+        self.segments = Segments::default();
         self.mark_words.clear();
         self.described_until = 0;
         self.is_leaderless = None;
@@ -196,7 +203,7 @@ impl Cursor {
     }
 
     /// Replaces all records by those of `other`. The caller must then seek.
-    pub(super) fn replace_with(&mut self, other: Self) {
+    pub(crate) fn replace_with(&mut self, other: Self) {
         *self = Self { view_version: self.view_version, ..other };
     }
 
@@ -214,6 +221,7 @@ impl Cursor {
         push(&mut self.timeline, &mut |position, record, view| {
             self.narrator.observe(position, record, view);
             self.gaps.observe(record);
+            self.segments.observe(record);
             remember_entries(&mut self.written_entries, record);
         });
         self.narrator.forget_before(self.timeline.dropped());
@@ -225,6 +233,7 @@ impl Cursor {
     pub fn drop_oldest(&mut self, count: usize, linger: Micros) {
         self.timeline.drop_oldest(count);
         self.narrator.forget_before(self.timeline.dropped());
+        self.forget_missing_segments();
         self.written_entries = WrittenEntries::default();
         self.listed_event_search = ListedEventSearch::default();
         self.refresh_marks();
@@ -234,9 +243,63 @@ impl Cursor {
         }
     }
 
+    /// Replaces the records at `positions` by `gap`, if they end where a segment of a live stream starts. Returns the
+    /// positions that they had in the run. A cursor among them moves to the gap.
+    pub(crate) fn replace_with_gap(
+        &mut self,
+        positions: Range<u64>,
+        gap: &Record,
+        linger: Micros,
+    ) -> Option<Range<u64>> {
+        let run_positions = self.timeline.dropped() + positions.start..self.timeline.dropped() + positions.end;
+        if !self.timeline.replace_with_gap(positions.clone(), gap) {
+            return None;
+        }
+        let removed_count = positions.end - positions.start - 1;
+        self.narrator.forget_range(run_positions.clone());
+        self.forget_missing_segments();
+        self.gaps.insert((gap.at, self.timeline.record(positions.start + 1)?.at));
+        self.mark_words.retain(|(run_position, _)| !run_positions.contains(&(run_position - 1)));
+        for (run_position, _) in self.mark_words.iter_mut().filter(|(position, _)| *position <= run_positions.start) {
+            *run_position += removed_count;
+        }
+        self.listed_event_search = ListedEventSearch::default();
+        self.refresh_marks();
+        if self.position >= positions.end {
+            self.position -= removed_count;
+        } else if self.position > positions.start {
+            self.seek(self.time, linger);
+        }
+        Some(run_positions)
+    }
+
+    fn forget_missing_segments(&mut self) {
+        self.segments.retain(|segment| self.timeline.find(segment.id).is_some());
+    }
+
+    /// A cursor with the records before `position`, which shares their memory.
+    pub(crate) fn fork(&self, position: u64) -> Self {
+        let mut fork = Self {
+            timeline: self.timeline.clone(),
+            written_entries: self.written_entries.clone(),
+            narrator: self.narrator.clone(),
+            segments: self.segments.clone(),
+            mark_words: self.mark_words.clone(),
+            ..Self::default()
+        };
+        let at = self.timeline.record(position).map_or(Time(0), |record| record.at);
+        fork.gaps.periods = self.gaps.periods.iter().copied().filter(|(start, _)| *start < at).collect();
+        fork.truncate(position, at);
+        fork.forget_missing_segments();
+        fork
+    }
+
     /// Forgets the records after a time.
     pub fn truncate_after(&mut self, at: Time) {
-        let position = self.timeline.position_at(at);
+        self.truncate(self.timeline.position_at(at), at);
+    }
+
+    fn truncate(&mut self, position: u64, at: Time) {
         self.timeline.truncate_after(position);
         self.narrator.forget_from(self.timeline.dropped() + position);
         self.described_until = self.timeline.dropped() + position;
@@ -257,7 +320,14 @@ impl Cursor {
         }
 
         let dropped = self.timeline.dropped();
+        // The gap of a single node has only a mark.
+        let last_mark = self.timeline.marks().iter().rfind(|mark| mark.kind == MarkKind::Gap && mark.position > 0);
+        let last_gap = last_mark.map(|mark| {
+            let period = self.gaps.periods.iter().rfind(|(start, _)| *start <= mark.at);
+            period.map_or(mark.at, |(_, end)| mark.at.max(*end))
+        });
         self.marks = Shared::new(Marks {
+            unbroken_seconds: last_gap.map(|end| (self.known_until - Micros::from(end)).whole_micros() / 1_000_000),
             words: self.mark_words.iter().map(|(run_position, text)| (run_position - dropped, text.clone())).collect(),
             leaderless: self.is_leaderless == Some(true),
             names: self.timeline.names().clone(),
@@ -342,7 +412,7 @@ impl Cursor {
     pub fn export(&self) -> impl Iterator<Item = EncodedRecords> + use<> {
         let timeline = &self.timeline;
         let mut prefix = Vec::new();
-        if timeline.dropped() > 0 {
+        if timeline.start_view().last.is_some() {
             prefix = restate(timeline.start_view(), timeline.dropped(), timeline.start_time());
         }
         [EncodedRecords::new(&prefix)].into_iter().chain(timeline.export())

@@ -110,6 +110,10 @@ impl Laboratory {
             Action::Response(Response::Streamed { records, known_until, sizes }) => {
                 self.on_live_records(records, known_until, sizes, preferences);
             }
+            Action::Response(Response::Backfilled { gap, records, is_complete }) => {
+                self.on_past_records(gap, records, is_complete);
+            }
+            Action::Response(Response::Connection(connection)) => self.on_connection_changed(connection),
             Action::Response(Response::Executed { at, .. }) if is_live => self.on_live_command_applied(at),
             // These are the steps of an older scenario.
             Action::Response(Response::Steps(_)) if self.editor.has_unsent_edit() => {}

@@ -58,7 +58,9 @@ impl Player {
             | Response::Choices(_)
             | Response::Attached { .. }
             | Response::Searched(..)
-            | Response::Streamed { .. } => {}
+            | Response::Streamed { .. }
+            | Response::Backfilled { .. }
+            | Response::Connection(_) => {}
         }
 
         let has_records = matches!(response, Response::Records { .. });

@@ -273,7 +273,12 @@ impl Run {
                 }
             }
             // The screen that asked for these handles them, unless it has been left.
-            Response::Choices(_) | Response::Searched(..) | Response::Streamed { .. } | Response::Second { .. } => {}
+            Response::Choices(_)
+            | Response::Searched(..)
+            | Response::Streamed { .. }
+            | Response::Backfilled { .. }
+            | Response::Connection(_)
+            | Response::Second { .. } => {}
         }
         Vec::new()
     }

@@ -67,6 +67,7 @@ impl Column {
             Self::Vote => view.names.node(status?.voted_for?),
             Self::Leader => view.names.node(status?.leader?),
             Self::Commit => status?.commit.0.to_string(),
+            Self::Last if node.liveness == Liveness::Unknown => return None,
             Self::Last => node.last_index().0.to_string(),
             Self::Next => progress()?.next.0.to_string(),
             Self::Match => progress()?.matched.0.to_string(),

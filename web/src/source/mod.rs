@@ -5,7 +5,7 @@
 //! (`live::source`). The page distinguishes them only by their capabilities.
 
 use quorumscope_core::record::{Command, Record};
-use quorumscope_core::types::{NodeId, Time};
+use quorumscope_core::types::{NodeId, RecordId, Time};
 use quorumscope_lab::protocols::Feature;
 use quorumscope_lab::scenario::StepSummary;
 use quorumscope_view::View;
@@ -130,6 +130,37 @@ pub enum Response {
         /// The size of these records, and of the page's heap.
         sizes: DeliverySizes,
     },
+    /// Earlier records of a live cluster, which belong in the place of a gap.
+    Backfilled {
+        /// The ID of the `Gap` record.
+        gap: RecordId,
+        /// The next records, in order.
+        records: Vec<Record>,
+        /// Whether these are the last.
+        is_complete: bool,
+    },
+    /// The connection to the relay has changed.
+    Connection(Connection),
+}
+
+/// The state of the page's connection to the relay.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Connection {
+    /// Records arrive.
+    Open {
+        /// The age of the newest records, in whole seconds.
+        lag_seconds: u64,
+    },
+    /// No node has reported to the relay since it has started.
+    NoCluster,
+    /// The page is trying to connect again.
+    Lost,
+}
+
+impl Default for Connection {
+    fn default() -> Self {
+        Self::Open { lag_seconds: 0 }
+    }
 }
 
 /// The sizes from which Live decides when to drop old records.

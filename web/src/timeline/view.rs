@@ -56,6 +56,9 @@ pub struct Props {
     pub playing: bool,
     /// Whether the cursor follows the end of a live stream; `None` without one.
     pub following: Option<bool>,
+    /// The time of day at the cursor in UTC, as `14:03:07`. Only a live cluster's records tell it.
+    #[prop_or_default]
+    pub time_of_day: Option<String>,
     /// The playback speed.
     pub speed: Speed,
     /// Whether playback goes step by step; `None` if the screen does not offer that.
@@ -188,14 +191,18 @@ pub fn TimelineBar(props: &Props) -> Html {
                 </svg>
             </div>
             <div class="clock with-menu">
-                <b data-testid="time">{ format_micros(props.time.0) }</b>
+                if let Some(time_of_day) = &props.time_of_day {
+                    <div><b data-testid="time">{ format_micros(props.time.0) }</b><small data-testid="time-of-day">{ time_of_day }{ " UTC" }</small></div>
+                } else {
+                    <b data-testid="time">{ format_micros(props.time.0) }</b>
+                }
                 <button class="square plain" popovertarget="time-menu" title={text::MENU} aria-label={text::MENU} data-testid="time-menu">
                     <svg class="icon" viewBox="0 0 16 16" aria-hidden="true"><path d="M3 8h.01M8 8h.01M13 8h.01" /></svg>
                 </button>
                 <div id="time-menu" popover="auto">
                     { memoized(props.on_action.clone(), menu_items) }
                     <p class="quiet" data-testid="position">{ text::position_label(props.position, props.marks.records) }</p>
-                    if props.following.is_some() { <p class="quiet">{ history_length(props.marks.duration_seconds) }</p> }
+                    if props.following.is_some() { <p class="quiet">{ history_length(props.marks.duration_seconds, props.marks.unbroken_seconds) }</p> }
                 </div>
             </div>
         </>

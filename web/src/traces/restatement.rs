@@ -1,6 +1,6 @@
 //! The records that replace the dropped beginning of a run in a saved trace.
 
-use quorumscope_core::record::{Body, DiskSpeed, NodeState, NodeStatus, Record, StreamStart};
+use quorumscope_core::record::{Body, DiskSpeed, NodeState, NodeStatus, Record, Reporting, StreamStart};
 use quorumscope_core::types::{MonoTime, NodeId, RecordId, Time};
 use quorumscope_lab::state::{Liveness, NodeView};
 use quorumscope_view::View;
@@ -27,6 +27,9 @@ pub(crate) fn restate(view: &View, missing: u64, at: Time) -> Vec<Record> {
 
     add(None, Body::Began(header(view)));
     add(None, Body::Gap { missing: Some(missing) });
+    if let Some(start) = view.start_unix_us {
+        add(None, Body::SegmentBegan { unix_us: start.saturating_add(at.0) });
+    }
     if !view.tabs.roster.tabs.is_empty() {
         add(None, Body::Roster(view.tabs.roster.clone()));
     }
@@ -86,6 +89,7 @@ fn restate_node(node: &NodeView, at: Time) -> Vec<Body> {
     match node.liveness {
         Liveness::Paused => bodies.push(Body::Paused),
         Liveness::Halted => bodies.push(Body::Halted { fault: NOT_RECORDED.into() }),
+        Liveness::Unknown => bodies.push(Body::Reporting(Reporting::Disconnected)),
         Liveness::Down | Liveness::Up | Liveness::Crashed => {}
     }
     bodies

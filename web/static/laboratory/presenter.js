@@ -1,6 +1,6 @@
 // The presenter's view of a live cluster's tab nodes: the invitation, the voters, and a class's predictions.
 //
-// Connects to the host at `/desk` with the live view's token and renders each `<tab-room>`. Class mode adds one as a
+// Connects to the host at `desk` with the live view's token and renders each `<tab-room>`. Class mode adds one as a
 // sidebar that stays visible during lessons. Names are always set as text.
 
 /**
@@ -454,13 +454,19 @@ function onMessage(message) {
   draw();
 }
 
+const RECONNECT_MS = 1000;
+
 /** @param {string} token */
 function connect(token) {
-  socket = new WebSocket(`${location.origin.replace(/^http/, "ws")}/desk`);
+  socket = new WebSocket(new URL("desk", location.href).href.replace(/^http/, "ws"));
   socket.onopen = () => socket.send(token);
   /** @param {MessageEvent<string>} event */
   socket.onmessage = ({ data }) => onMessage(JSON.parse(data));
-  socket.onclose = draw;
+  socket.onclose = () => {
+    draw();
+    // A server without a room closes each connection.
+    if (room) setTimeout(connect, RECONNECT_MS, token);
+  };
 }
 
 /**

@@ -174,7 +174,7 @@ async function run({ link, store, draws }) {
     const disk = await openDisk(name);
     if (!(await start(link, disk, new BroadcastChannel(name)))) return "other-tab";
     for (const request of queued.splice(0)) tab.ask(...request);
-    connect(new URL("/tab", link).href.replace(/^http/, "ws"));
+    connect(new URL("tab", link).href.replace(/^http/, "ws"));
     await eventLoop(disk, draws);
   } catch (error) {
     if (error instanceof WebAssembly.RuntimeError) throw error;

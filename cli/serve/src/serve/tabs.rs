@@ -42,10 +42,10 @@ pub struct Options {
     #[arg(long, value_name = "DURATION", value_parser = parse_lifetime)]
     invitation_lasts: Option<TimeDelta>,
     /// URL at which browsers reach the relay [default: the --relay URL, or else this machine's address]
-    #[arg(long, value_name = "URL", value_parser = parse_origin)]
+    #[arg(long, value_name = "URL", value_parser = parse_base_url)]
     public_url: Option<String>,
     /// Let tabs join through this `quorumscope relay` instead of this process
-    #[arg(long, value_name = "URL", value_parser = parse_origin)]
+    #[arg(long, value_name = "URL", value_parser = parse_base_url)]
     pub relay: Option<String>,
     /// File with the token for --relay. With --watch, the nodes' token is used
     #[arg(long, value_name = "FILE", requires = "relay", conflicts_with = "watch")]
@@ -60,22 +60,23 @@ fn parse_lifetime(text: &str) -> Result<TimeDelta, String> {
     if lifetime >= TimeDelta::from_secs(1) { Ok(lifetime) } else { Err("must be at least 1s".into()) }
 }
 
-/// Parses an HTTP or HTTPS origin (a URL without a path).
-fn parse_origin(text: &str) -> Result<String, &'static str> {
+/// Parses the HTTP or HTTPS URL of a relay. Behind a proxy it may have a path.
+fn parse_base_url(text: &str) -> Result<String, &'static str> {
     // Compare with the input, because the parser silently drops a fragment, user info and an out-of-range port.
-    match http_origin_of(text) {
-        Some(origin) if origin.eq_ignore_ascii_case(text.trim_end_matches('/')) => Ok(origin),
-        _ => Err("expected a URL without a path, such as https://relay.example.org or http://192.168.1.7:8081"),
+    match base_url_of(text) {
+        Some(url) if url.eq_ignore_ascii_case(text.trim_end_matches('/')) => Ok(url),
+        _ => Err("expected a URL without a query, such as https://example.org/lab or http://192.168.1.7:8081"),
     }
 }
 
-fn http_origin_of(url: &str) -> Option<String> {
+fn base_url_of(url: &str) -> Option<String> {
     let uri = url.parse::<Uri>().ok()?;
     let scheme = uri.scheme_str().filter(|scheme| ["http", "https"].contains(scheme))?;
     let host = uri.host()?;
+    let path = uri.path().trim_end_matches('/');
     match uri.port_u16() {
-        Some(port) => Some(format!("{scheme}://{host}:{port}")),
-        None => Some(format!("{scheme}://{host}")),
+        Some(port) => Some(format!("{scheme}://{host}:{port}{path}")),
+        None => Some(format!("{scheme}://{host}{path}")),
     }
 }
 
@@ -195,12 +196,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn origin_accepts_only_bare_http_urls() {
-        assert_eq!(parse_origin("https://relay.example.org/").as_deref(), Ok("https://relay.example.org"));
-        for text in
-            ["relay.example.org", "ws://a:1", "http://a/tab.html", "http://a?b", "http://a:80#x", "http://a:99999", ""]
-        {
-            assert!(parse_origin(text).is_err(), "{text}");
+    fn base_url_is_an_http_url_with_at_most_a_path() {
+        assert_eq!(parse_base_url("https://relay.example.org/").as_deref(), Ok("https://relay.example.org"));
+        assert_eq!(parse_base_url("https://example.org:8443/lab/").as_deref(), Ok("https://example.org:8443/lab"));
+        for text in ["relay.example.org", "ws://a:1", "http://a?b", "http://a:80#x", "http://a:99999", ""] {
+            assert!(parse_base_url(text).is_err(), "{text}");
         }
     }
 

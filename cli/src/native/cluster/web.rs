@@ -47,6 +47,8 @@ pub struct Server {
 pub struct LiveView {
     /// The link that opens the page.
     pub link: String,
+    /// The link that opens the page without its controls.
+    pub read_only_link: String,
     /// The environment variables that connect a daemon to the page.
     pub environment: Vec<(&'static str, OsString)>,
     pub requests: mpsc::Receiver<ProcessRequest>,
@@ -59,12 +61,7 @@ impl Options {
             return Ok(None);
         }
         let page = Some(serve::find_page(self.web_dir.as_deref())?);
-        let tokens = Tokens {
-            node: random_token()?,
-            observer: random_token()?,
-            controller: random_token()?,
-            host: random_token()?,
-        };
+        let tokens = Tokens::derived_from(random_token()?);
         let rooms = vec![RoomSettings { name: ROOM.into(), tokens: tokens.clone() }];
         let relay = Relay::bind(Settings { listen: self.listen, page, allowed_hosts: Vec::new(), rooms }).await?;
         Ok(Some(Server { relay, tokens }))
@@ -90,6 +87,7 @@ impl Server {
             .map_err(|error| Failure::input(error.to_string()))?;
         relay.watch(ROOM, host.cluster().clone());
         let link = format!("http://{address}/#live={ROOM}&token={}", tokens.controller);
+        let read_only_link = format!("http://{address}/#live={ROOM}&token={}", tokens.observer);
 
         tokio::spawn(host.run());
         tokio::spawn(async {
@@ -104,7 +102,7 @@ impl Server {
             ("QUORUMSCOPE_RELAY_TOKEN_FILE", token_file.into()),
             ("QUORUMSCOPE_NODE_ALLOW_FAULTS", "true".into()),
         ];
-        Ok(LiveView { link, environment, requests })
+        Ok(LiveView { link, read_only_link, environment, requests })
     }
 }
 

@@ -30,9 +30,11 @@ use crate::types::{
     ClientId, Digest, LogIndex, MonoTime, NodeId, Now, RecordId, RequestNumber, Time, TimeDelta, WriteId,
 };
 
-/// The maximum log size that fits in one relay frame. Requests from the relay's clients are rejected beyond this size,
-/// and observers see only the tail of a longer log.
+/// The maximum log size that fits in one relay frame. Requests from the relay's clients are rejected beyond this size.
 const MAX_LOG_BYTES: u64 = 3 << 20;
+
+/// A restated log has only this many bytes of committed entries. A viewer that has missed nothing keeps the older ones.
+const MAX_RESTATED_BYTES: u64 = 32 << 10;
 
 /// The size of one entry without its payload.
 const ENTRY_OVERHEAD_BYTES: u64 = 64;
@@ -396,8 +398,8 @@ impl<P: Recordable, C: Clock, M: LogApplier> RecordingExecutor<P, C, M> {
         }
 
         let image = self.image();
-        let base = self.published_base();
         let status = self.status();
+        let base = self.published_base(status.commit);
         let pending_write = self.last_pending_write();
         // Observers treat the log in `NodeState` as durable, so record the unsynced entries as a separate write.
         let published_entries = image.log.into_iter().filter(|entry| entry.index > base.index);
@@ -543,14 +545,19 @@ impl<P: Recordable, C: Clock, M: LogApplier> RecordingExecutor<P, C, M> {
         }
     }
 
-    /// Returns the earliest base for which the rest of the log fits in one frame.
-    fn published_base(&self) -> LogBase {
+    /// The entry after which a restatement begins. The rest of the log fits in one frame.
+    fn published_base(&self, commit: LogIndex) -> LogBase {
         let log = self.log();
         let mut bytes = 0;
+        let mut committed_bytes = 0;
         for index in (log.base().index.0..=log.last_index().0).rev() {
             let Some(entry) = log.get(LogIndex(index)) else { continue };
-            bytes += entry.payload.len() as u64 + ENTRY_OVERHEAD_BYTES;
-            if bytes > MAX_LOG_BYTES {
+            let entry_bytes = entry.payload.len() as u64 + ENTRY_OVERHEAD_BYTES;
+            bytes += entry_bytes;
+            if entry.index <= commit {
+                committed_bytes += entry_bytes;
+            }
+            if bytes > MAX_LOG_BYTES || committed_bytes > MAX_RESTATED_BYTES {
                 return LogBase { index: entry.index, term: entry.term };
             }
         }

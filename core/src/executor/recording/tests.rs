@@ -168,12 +168,20 @@ fn log_limit_keeps_state_within_one_frame() {
 
 #[test]
 fn recorded_state_keeps_tail_of_oversized_log() {
-    let (mut node, mut image) = elected_leader();
+    let (mut node, _) = elected_leader();
     node.on_proposals(vec![Proposal { payload: vec![0; 1 << 19].into(), ..open_session() }; 10]);
+    take_records(&mut node);
+    node.record_state(false, false);
+    let Body::NodeState(state) = &take_records(&mut node)[0].body else { panic!("the state comes first") };
+    assert_eq!(state.base.index, LogIndex(6), "five uncommitted entries fit into a frame");
+
+    // Committed entries get far less space.
+    let (mut node, mut image) = elected_leader();
+    node.on_proposals(vec![Proposal { payload: vec![0; 10_000].into(), ..open_session() }; 10]);
     complete_writes(&mut node, &mut image);
     node.record_state(false, false);
     let Body::NodeState(state) = &take_records(&mut node)[0].body else { panic!("the state comes first") };
-    assert_eq!((state.base.index, state.log.len()), (LogIndex(6), 5));
+    assert_eq!((state.base.index, state.log.len()), (LogIndex(8), 3));
 }
 
 #[test]

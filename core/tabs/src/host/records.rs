@@ -127,6 +127,8 @@ fn is_own_record(record: &Record, tab: NodeId) -> bool {
             | Body::RequestCompleted { .. }
             | Body::ReplyReceived { .. }
             | Body::Roster(_)
+            | Body::SegmentBegan { .. }
+            | Body::Reporting(_)
             | Body::LinksCut { .. }
             | Body::Decided { .. }
             | Body::Violated { .. }

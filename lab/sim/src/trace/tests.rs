@@ -242,6 +242,9 @@ fn bodies() -> Vec<Body> {
         Body::BackupBegan { index: LogIndex(7) },
         Body::Roster(quorumscope_core::record::Roster { tabs: vec![(NodeId(2), "Ada".into())], clients: Vec::new() }),
         Body::BecameByzantine { attacks: vec!["twins".into()], against: vec![Endpoint::Node(NODE)] },
+        Body::SegmentBegan { unix_us: 1_800_000_000_000_000 },
+        Body::Reporting(quorumscope_core::record::Reporting::Late(TimeDelta(300_000))),
+        Body::Reporting(quorumscope_core::record::Reporting::Disconnected),
     ];
 
     // Add the bodies that have several forms.

@@ -306,6 +306,11 @@ impl<'a> Moment<'a> {
     /// Describes a cluster that cannot commit, whatever its nodes are doing.
     fn standstill_caption(&self) -> Option<Caption> {
         let view = self.view;
+        if view.nodes.values().all(|node| node.liveness != Liveness::Up)
+            && let Some(caption) = self.unknown_state_caption()
+        {
+            return Some(caption);
+        }
         // The nodes of a simulation start one after the other, within its first instant.
         let has_started = view.at > Time(0) && view.nodes.values().any(|node| node.liveness != Liveness::Down);
         if has_started
@@ -328,7 +333,7 @@ impl<'a> Moment<'a> {
         {
             return Some(state_caption(wording::TOO_MANY_BYZANTINE.into(), byzantine.text));
         }
-        if let Some(caption) = self.partition_caption() {
+        if let Some(caption) = self.partition_caption().or_else(|| self.unknown_state_caption()) {
             return Some(caption);
         }
 
@@ -342,6 +347,13 @@ impl<'a> Moment<'a> {
             old = list_names(view, &members.outgoing)
         );
         Some(state_caption(wording::JOINT.into(), detail))
+    }
+
+    fn unknown_state_caption(&self) -> Option<Caption> {
+        let nodes = self.view.unknown_nodes();
+        nodes.first()?;
+        let (headline, detail) = wording::NO_REPORTS;
+        Some(state_caption(text!(headline, nodes = list_names(self.view, &nodes)), detail.into()))
     }
 
     fn partition_caption(&self) -> Option<Caption> {

@@ -21,6 +21,8 @@ pub(super) mod tests;
 mod values;
 mod wording;
 
+use core::ops::Range;
+
 use quorumscope_core::record::{Body, ConditionKind, Record, Role};
 use quorumscope_core::types::{NodeId, RecordId, Term, Time};
 use quorumscope_lab::protocols::ProtocolName;
@@ -132,6 +134,23 @@ impl Narrator {
         for observations in [&mut self.writes, &mut self.episodes] {
             observations.drain(..before(observations, position).len());
         }
+    }
+
+    /// Forgets the records at `positions`, which one record replaces. The earlier positions move up to close the gap.
+    pub fn forget_range(&mut self, positions: Range<u64>) {
+        let shift = |position: &mut u64| {
+            if *position < positions.end {
+                *position = (*position + (positions.end - positions.start - 1)).min(positions.end - 1);
+            }
+        };
+        for observations in [&mut self.writes, &mut self.episodes] {
+            observations.retain(|observation| !positions.contains(&observation.position));
+            for observation in observations {
+                shift(&mut observation.position);
+                shift(&mut observation.first_position);
+            }
+        }
+        self.silence_changes.iter_mut().for_each(|change| shift(&mut change.position));
     }
 
     /// The episode to which the record at `position` has contributed, if any.

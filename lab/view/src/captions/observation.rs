@@ -70,6 +70,10 @@ pub(super) enum Kind {
     Resumed,
     Restarted,
     RestartedWithNewDisk,
+    /// The nodes have lost their connection to the relay.
+    Disconnected,
+    /// The same processes report again.
+    Reconnected,
     /// The network separated the nodes from the others.
     Partitioned,
     /// Some links were cut, but not between exactly two sides.
@@ -142,6 +146,8 @@ impl Kind {
             | Self::Resumed
             | Self::Restarted
             | Self::RestartedWithNewDisk
+            | Self::Disconnected
+            | Self::Reconnected
             | Self::Partitioned
             | Self::LinksCut
             | Self::Healed

@@ -9,7 +9,9 @@ use quorumscope_core::protocols::hybrid::{self, rounds};
 use quorumscope_core::protocols::paxos::{self, StepDownReason, ValueOrigin};
 use quorumscope_core::protocols::pbft;
 use quorumscope_core::protocols::raft::{self, FollowerReason};
-use quorumscope_core::record::{AnyHard, AnyMessage, Body, Endpoint, Names, OperationResult, Record, Role, Verdict};
+use quorumscope_core::record::{
+    AnyHard, AnyMessage, Body, Endpoint, Names, OperationResult, Record, Reporting, Role, Verdict,
+};
 use quorumscope_core::replica::{Checkpoint, KernelEvent, epoch, evidence};
 use quorumscope_core::types::{ClientId, LogIndex, NodeId, RequestNumber, Term};
 use quorumscope_lab::adversary::Attack;
@@ -19,7 +21,7 @@ use quorumscope_lab::state::{Liveness, NodeView};
 use super::observation::{Kind, Observation, Slot, add_node};
 use crate::View;
 use crate::protocols::replica::event_text::describe_offence;
-use crate::record_text::{is_lost_contact, is_restatement, partition_sides};
+use crate::record_text::partition_sides;
 use crate::view_model::{long_label, request_label};
 
 // The reasons for which a leader steps down. Each completes "because …".
@@ -54,7 +56,7 @@ pub(super) fn observe(position: u64, record: &Record, view: &View) -> Option<Obs
     };
 
     Some(match &record.body {
-        _ if is_restatement(record) => return None,
+        _ if record.is_restatement() => return None,
         Body::Event(event) => return observe_event(event, new(Kind::default()), record.node?, view),
         Body::Sent { to, message, .. } => {
             let index = snapshot_index(message)?;
@@ -77,7 +79,13 @@ pub(super) fn observe(position: u64, record: &Record, view: &View) -> Option<Obs
         Body::RequestCompleted { client, number, verdict, result } => {
             return observe_result(new(Kind::Answered), (*client, *number), *verdict, result, view);
         }
-        Body::Crashed { .. } if is_lost_contact(record) => stopped("crashed or went offline"),
+        Body::Reporting(Reporting::Disconnected) if node()?.liveness != Liveness::Halted => new(Kind::Disconnected),
+        Body::NodeState(state) if view.reveals_restart(record) => {
+            new(if state.new_disk { Kind::RestartedWithNewDisk } else { Kind::Restarted })
+        }
+        Body::NodeState(state) if node()?.liveness == Liveness::Unknown && node()?.hard.is_some() && state.up => {
+            new(Kind::Reconnected)
+        }
         Body::Crashed { .. } => stopped("crashed"),
         Body::Halted { .. } => stopped("halted"),
         Body::Paused => stopped("paused"),

@@ -12,6 +12,8 @@ pub(super) const WAITING: &str = "Waiting for the first records.";
 pub(super) const LEADER_KNOWN: &str = "{node} is the {leader}.";
 pub(super) const NO_LEADER: &str = "There is no {leader} yet.";
 pub(super) const LEADERS_ROTATE: &str = "Leaders take turns: each [[view]] has another one.";
+pub(super) const NO_REPORTS: (&str, &str) =
+    ("The state of {nodes} is unknown.", "A server that does not report to the relay may still be running.");
 pub(super) const NO_QUORUM: &str = "Nothing can commit, because no quorum is available.";
 pub(super) const SWITCHING: &str = "The cluster is switching to PBFT.";
 pub(super) const TOO_MANY_BYZANTINE: &str = "More servers lie than the protocol tolerates.";
@@ -36,8 +38,7 @@ pub(super) const NODES_CUT_OFF_WITHOUT_LEADER: (&str, &str) =
     ("{nodes} cannot reach a quorum.", "The others still form one, but they need a {leader} to commit.");
 
 // The details of observations.
-pub(super) const BATCH_KEPT: &str =
-    "It keeps {value} at sequence number {number}: {nodes} proved that it was prepared.";
+pub(super) const BATCH_KEPT: &str = "It keeps {value} at sequence number {number}: {nodes} prepared it.";
 pub(super) const PARTIAL_BROADCAST: &str = "Its pre-prepare for {value} reaches only {nodes}.";
 pub(super) const PARTLY_PREPARED: &str = "Of them, only {nodes} {has} prepared {value}.";
 pub(super) const TOLD_OTHERWISE: &str = "{nodes} got another request, but a quorum need not wait.";
@@ -447,6 +448,10 @@ fn common(kind: Kind, write_phases: Phases) -> Phrase {
             .because("A server keeps what is on its disk, and learns the rest from the others."),
         Kind::RestartedWithNewDisk => Phrase::new("{nodes} restarted with a new disk")
             .because("A server that has forgotten its votes must not vote again."),
+        Kind::Disconnected => Phrase::new("{nodes} left the relay, and may have crashed")
+            .because("A running server can also lose that connection, so its state is unknown."),
+        Kind::Reconnected => Phrase::new("{nodes} returned to the relay, and had not crashed")
+            .because("Only the reports were interrupted."),
         Kind::Partitioned => Phrase::new("The network cut {nodes} off from {others}")
             .because("Only servers that reach a [[quorum]] of {quorum} can commit."),
         Kind::LinksCut => {

@@ -3,7 +3,7 @@
 //! The explanation has three parts: what happened to the old leader, how the new one reacted, and how it won. All three
 //! are derived from the records between the two leaders, using the `Succession` that `describe` assigns to each event.
 
-use quorumscope_core::record::{Body, Endpoint, Names, Record};
+use quorumscope_core::record::{Body, Endpoint, Names, Record, Reporting};
 use quorumscope_core::types::{NodeId, RecordId, Time, TimeDelta};
 use quorumscope_lab::protocols::ProtocolName;
 
@@ -11,7 +11,7 @@ use super::{CausalLink, Explanation, causal_chain, explain};
 use crate::ProtocolExt as _;
 use crate::circumstances::is_manual_timeout;
 use crate::event_text::{Description, Succession};
-use crate::record_text::{describe, is_lost_contact, is_restatement};
+use crate::record_text::describe;
 use crate::text::named_text;
 
 /// How far before the last contact to search for the old leader's failure.
@@ -134,7 +134,7 @@ impl<'a> LeaderTransition<'a> {
     fn observe(&mut self, record: &'a Record, old_leader: NodeId, new_leader: NodeId) {
         let node = record.node;
         match &record.body {
-            _ if is_restatement(record) => {}
+            _ if record.is_restatement() => {}
             Body::Gap { .. } => self.has_gap = true,
             Body::LinksCut { cut } if self.is_link_cut.is_none() && self.campaign.is_some() => {
                 let is_cut = cut.contains(&(Endpoint::Node(old_leader), Endpoint::Node(new_leader)));
@@ -143,7 +143,7 @@ impl<'a> LeaderTransition<'a> {
                     self.fault_records.push(record);
                 }
             }
-            Body::Crashed { .. } if node == Some(old_leader) && is_lost_contact(record) => {
+            Body::Reporting(Reporting::Disconnected) if node == Some(old_leader) => {
                 self.note_fate("{before} left the relay", record)
             }
             Body::Crashed { .. } if node == Some(old_leader) => self.note_fate("{before} crashed", record),

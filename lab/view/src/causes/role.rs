@@ -29,6 +29,9 @@ pub fn explain_role<'a>(
     let is_from_node = |record: &&Record| record.node == Some(node);
     let record = match node_view.liveness {
         Liveness::Down => None,
+        Liveness::Unknown => {
+            newest_first.find(|record| is_from_node(record) && matches!(record.body, Body::Reporting(_)))
+        }
         Liveness::Crashed | Liveness::Halted => newest_first
             .find(|record| is_from_node(record) && matches!(record.body, Body::Crashed { .. } | Body::Halted { .. })),
         Liveness::Paused => newest_first.find(|record| is_from_node(record) && matches!(record.body, Body::Paused)),

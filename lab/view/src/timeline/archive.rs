@@ -147,11 +147,24 @@ pub(super) trait Archive: Debug {
     /// Removes the blocks that end at or before `position`.
     fn drop_before(&mut self, position: u64);
 
+    /// Replaces the records at `positions` by `record`, which takes the last of these positions. The earlier records move
+    /// up to it.
+    fn replace(&mut self, positions: Range<u64>, record: &Record);
+
+    /// A copy that shares the blocks.
+    fn share(&self) -> Box<dyn Archive>;
+
     /// Exempts these positions from [`Self::release_unused`], until the next call.
     fn keep_decoded(&self, positions: Range<u64>);
 
     /// Frees the decoded blocks that have not been read recently.
     fn release_unused(&self);
+}
+
+impl Clone for Box<dyn Archive> {
+    fn clone(&self) -> Self {
+        self.share()
+    }
 }
 
 #[derive(Debug, Default)]
@@ -163,14 +176,14 @@ pub(super) struct CompressedBlocks {
 }
 
 /// The records after the last block.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 struct OpenBlock {
     record_count: usize,
     key_ranges: Vec<KeyRange>,
     bytes: Vec<u8>,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Block {
     positions: Range<u64>,
     /// The time of the last record.
@@ -203,6 +216,30 @@ impl CompressedRecords {
     /// This cannot fail, because `append` has written the bytes. If it did, the records would merely be missing.
     pub(super) fn decompress(&self) -> EncodedRecords {
         EncodedRecords(lz4_flex::block::decompress_size_prepended(&self.0).unwrap_or_default().into())
+    }
+}
+
+impl OpenBlock {
+    fn push(&mut self, record: &Record, encoding: Option<&[u8]>) {
+        match encoding {
+            Some(encoding) => self.bytes.extend_from_slice(encoding),
+            None => self.bytes = encode_onto(core::mem::take(&mut self.bytes), record),
+        }
+        for key in Key::all_of(record) {
+            add_key(&mut self.key_ranges, key);
+        }
+        self.record_count += 1;
+    }
+
+    /// Compresses the records, which end at the position `end` and at the time `end_time`.
+    fn seal(self, end: u64, end_time: Time) -> Block {
+        // Copies, because shrinking the buffers in place would fragment the heap.
+        Block {
+            positions: end - self.record_count as u64..end,
+            end_time,
+            key_ranges: self.key_ranges.as_slice().into(),
+            compressed: CompressedRecords(lz4_flex::block::compress_prepend_size(&self.bytes).as_slice().into()),
+        }
     }
 }
 
@@ -255,26 +292,11 @@ impl CompressedBlocks {
 impl Archive for CompressedBlocks {
     fn append(&mut self, position: u64, record: &Record, encoding: Option<&[u8]>) -> bool {
         let open = &mut self.open_block;
-        match encoding {
-            Some(encoding) => open.bytes.extend_from_slice(encoding),
-            None => open.bytes = encode_onto(core::mem::take(&mut open.bytes), record),
-        }
-        for key in Key::all_of(record) {
-            add_key(&mut open.key_ranges, key);
-        }
-        open.record_count += 1;
+        open.push(record, encoding);
         if open.record_count < BLOCK_RECORDS && open.bytes.len() < BLOCK_BYTES {
             return false;
         }
-
-        // Copies, because shrinking the buffers in place would fragment the heap.
-        self.blocks.push_back(Block {
-            positions: position + 1 - open.record_count as u64..position + 1,
-            end_time: record.at,
-            key_ranges: open.key_ranges.as_slice().into(),
-            compressed: CompressedRecords(lz4_flex::block::compress_prepend_size(&open.bytes).as_slice().into()),
-        });
-        self.discard_open_block();
+        self.blocks.push_back(core::mem::take(open).seal(position + 1, record.at));
         true
     }
 
@@ -352,6 +374,37 @@ impl Archive for CompressedBlocks {
     fn drop_before(&mut self, position: u64) {
         self.blocks.drain(..self.blocks.partition_point(|block| block.positions.end <= position));
         self.cache.get_mut().blocks.retain(|cached| cached.positions.end > position);
+    }
+
+    fn replace(&mut self, positions: Range<u64>, record: &Record) {
+        let first = self.blocks.partition_point(|block| block.positions.end <= positions.start);
+        let end = self.blocks.partition_point(|block| block.positions.start < positions.end);
+        let Some((first_block, last_block)) = self.blocks.get(first).zip(self.blocks.get(end.wrapping_sub(1))) else {
+            return;
+        };
+
+        // The blocks at both ends keep some of their records, and become one.
+        let mut joined = OpenBlock::default();
+        let mut end_time = record.at;
+        self.scan(first_block.positions.start..positions.start, &mut |earlier| joined.push(earlier, None));
+        joined.push(record, None);
+        self.scan(positions.end..last_block.positions.end, &mut |later| {
+            joined.push(later, None);
+            end_time = later.at;
+        });
+        let joined = joined.seal(last_block.positions.end, end_time);
+
+        self.blocks.drain(first..end);
+        let shift = positions.end - positions.start - 1;
+        for block in self.blocks.range_mut(..first) {
+            block.positions = block.positions.start + shift..block.positions.end + shift;
+        }
+        self.blocks.insert(first, joined);
+        self.cache.get_mut().blocks.clear();
+    }
+
+    fn share(&self) -> Box<dyn Archive> {
+        Box::new(Self { blocks: self.blocks.clone(), open_block: self.open_block.clone(), cache: RefCell::default() })
     }
 
     fn keep_decoded(&self, positions: Range<u64>) {

@@ -393,26 +393,6 @@ pub(super) fn record(sequence: u64, body: Body) -> Record {
 }
 
 #[test]
-fn thinning_keeps_recent_keyframes_and_all_views() {
-    let keyframe_positions = |timeline: &Timeline| Vec::from_iter(timeline.keyframes.iter().map(|(at, _)| at / 4_096));
-    let mut timeline = Timeline::compressed();
-    for batch in 0..41 {
-        let gaps = (batch * 4_096..(batch + 1) * 4_096).map(|sequence| record(sequence, Body::Gap { missing: None }));
-        timeline.push(gaps.collect());
-        timeline.thin_out_keyframes();
-    }
-    assert_eq!(keyframe_positions(&timeline), Vec::from_iter([0, 4, 8].into_iter().chain(9..41)));
-
-    // Each record counts one gap.
-    for position in [30_000, 16_383, 16_384, 1, 100_000] {
-        assert_eq!(timeline.view_at(position).gaps, position);
-    }
-    timeline.drop_oldest(timeline.keyframe_position(30_000));
-    timeline.thin_out_keyframes();
-    assert_eq!(keyframe_positions(&timeline)[..3], [0, 4, 5]);
-}
-
-#[test]
 fn late_fault_is_marked_after_many_commits() {
     let commit_count = 5 * MAX_MARKS as u64;
     let commit = |sequence| record(sequence, Body::Decided { index: LogIndex(sequence), term: Term(1) });

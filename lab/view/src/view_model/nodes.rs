@@ -30,6 +30,8 @@ pub enum RingStyle {
     Paused,
     /// Down: grey with a cross.
     Crossed,
+    /// No reports: grey with a question mark.
+    Unknown,
 }
 
 /// Display data for a node's role.
@@ -68,6 +70,7 @@ pub fn role_display(protocol: ProtocolName, liveness: Liveness, role: Role) -> R
         Liveness::Down => RoleDisplay { ring: RingStyle::Crossed, text: "not started" },
         Liveness::Crashed => RoleDisplay { ring: RingStyle::Crossed, text: "crashed" },
         Liveness::Halted => RoleDisplay { ring: RingStyle::Crossed, text: "halted" },
+        Liveness::Unknown => RoleDisplay { ring: RingStyle::Unknown, text: "unknown" },
     }
 }
 
@@ -80,7 +83,7 @@ pub fn status_label(display: RoleDisplay, status: MemberStatus) -> String {
         // A node that is down or lagging may not know yet that it is retired.
         (_, MemberStatus::Retired) => text!("{role}, retired", role = display.text),
         (_, MemberStatus::Standby) => text!("{role}, no vote", role = display.text),
-        (RingStyle::Crossed | RingStyle::Paused, _)
+        (RingStyle::Crossed | RingStyle::Paused | RingStyle::Unknown, _)
         | (_, MemberStatus::Voter | MemberStatus::Learner | MemberStatus::Observer | MemberStatus::Edge) => {
             display.text.into()
         }

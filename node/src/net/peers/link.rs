@@ -24,6 +24,7 @@ use futures_util::{FutureExt as _, SinkExt as _, StreamExt as _};
 use quorumscope_core::clocks;
 use quorumscope_core::protocol::{BACKLOG_BYTES, LINK_QUEUE_BYTES};
 use quorumscope_core::types::NodeId;
+use quorumscope_core::wire::Window;
 use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncRead, BufReader, Join, ReadBuf};
 use tokio::net::TcpStream;
@@ -38,7 +39,6 @@ use tokio_tungstenite::tungstenite::protocol::frame::coding::{Data, OpCode};
 use tokio_tungstenite::tungstenite::{Error, Message};
 
 use super::clocks::SharedClock;
-use super::window::Window;
 use super::{INBOX_PAYLOADS, MAX_PAYLOAD_BYTES, lock};
 
 /// Capacity of a link's send queue. With the per-entry overhead, it fits three payloads of the maximum size.
@@ -150,7 +150,7 @@ impl PeerLink {
         Self {
             delay,
             opened_at,
-            window: queue_delay.map(|queue_delay| Mutex::new(Window::new(queue_delay, opened_at))),
+            window: queue_delay.map(|queue_delay| Mutex::new(Window::new(queue_delay))),
             queue: Mutex::default(),
             work_available: Notify::new(),
             close_requested: Notify::new(),
@@ -222,7 +222,7 @@ impl PeerLink {
             let now = Instant::now();
             let limit_bytes = match &self.window {
                 // No pong can be read while the inbox is full, and the owner may be waiting for this link.
-                Some(window) if !self.is_delivering.load(Relaxed) => lock(window).limit_bytes(now),
+                Some(window) if !self.is_delivering.load(Relaxed) => lock(window).limit_bytes(now - self.opened_at),
                 Some(_) | None => u64::MAX,
             };
             // One half of the window keeps the link busy while the other is confirmed.
@@ -280,7 +280,7 @@ impl PeerLink {
         let new_bytes = written_bytes.saturating_sub(self.confirmed_bytes.fetch_max(written_bytes, Relaxed));
         let Some(window) = &self.window else { return };
         let now = Instant::now();
-        lock(window).on_confirmed(now, new_bytes, (now - self.opened_at).saturating_sub(sent_at));
+        lock(window).on_confirmed(now - self.opened_at, new_bytes, (now - self.opened_at).saturating_sub(sent_at));
         if may_be_blocked {
             self.work_available.notify_one();
         }

@@ -5,7 +5,7 @@
 //!
 //! - `connect` dials every configured member and accepts any node with a certificate from the cluster's CA.
 //! - `hello` checks that the two sides are authentic and compatible.
-//! - `link` transfers the payloads, and `window` keeps them from filling the network's queues.
+//! - `link` transfers the payloads, and its window keeps them from filling the network's queues.
 //! - `clocks` compares the nodes' wall clocks.
 //! - `stores` rejects a peer that has lost data, and tells it so.
 //! - `table` holds the state of each peer.
@@ -24,7 +24,6 @@ mod stores;
 mod table;
 #[cfg(test)]
 mod tests;
-mod window;
 
 use std::io;
 use std::net::SocketAddr;

@@ -120,7 +120,7 @@ impl TappedRelay {
         for frame in frames {
             match Frame::decode(&frame).unwrap() {
                 Frame::Records(batch) => records.extend(batch.records),
-                Frame::Hello(_) | Frame::Cluster(_) => {}
+                Frame::Hello(_) | Frame::Cluster(_) | Frame::ProbeReply { .. } => {}
                 frame => panic!("a node has sent {frame:?}"),
             }
         }
@@ -522,7 +522,7 @@ async fn stalled_relay_gets_a_gap_and_blocks_no_command() {
         }
     };
 
-    // On a slow machine the stall outlasts the node's write timeout. The gap then comes on a new connection.
+    // On a slow machine the stall outlasts the node's read timeout. The gap then comes on a new connection.
     let bodies = tokio::select! {
         Some(bodies) = after_stall => bodies,
         mut reconnected = accept_node(&listener) => {

@@ -225,11 +225,17 @@ fn all_lines(view: &View, shape: &NodeShape, space: Space, details: Details) -> 
         let role_font = match shape.role_display.ring {
             _ if is_down || shape.is_byzantine => font(BAD, font_size),
             RingStyle::Crowned => font(FOREGROUND, font_size).bold(),
-            RingStyle::Plain | RingStyle::Dashed | RingStyle::Small | RingStyle::Paused | RingStyle::Crossed => {
-                font(MUTED, font_size)
-            }
+            RingStyle::Plain
+            | RingStyle::Dashed
+            | RingStyle::Small
+            | RingStyle::Paused
+            | RingStyle::Crossed
+            | RingStyle::Unknown => font(MUTED, font_size),
         };
         add_line(shape.status_label(), role_font, "role");
+    }
+    if view.late_nodes.contains_key(&shape.id) {
+        add_line(wording::LATE_REPORTS.into(), font(FOREGROUND, font_size), "role late");
     }
     if let peers @ [_, ..] = view.byzantine_messages.twin_peers(shape.id) {
         add_line(wording::twin(&view.names.list(peers)), font(BAD, font_size).bold(), "role twin");

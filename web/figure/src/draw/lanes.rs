@@ -256,6 +256,7 @@ fn draw_state_segment(interval: &StateInterval, layout: &LanesLayout) -> Option<
     let (name, paint) = match state.liveness {
         Liveness::Up if state.leads => ("leads", stroke(colour, 3.0)),
         Liveness::Up => ("up", stroke(LINE, 1.4)),
+        Liveness::Unknown => ("unknown", stroke(FAINT, 1.4).dashed(3.0, 5.0)),
         Liveness::Paused => ("paused", stroke(LINE, 1.4).dashed(3.0, 5.0)),
         Liveness::Down | Liveness::Crashed | Liveness::Halted => ("down", stroke(FAINT, 1.4).dashed(0.5, 6.0)),
     };
@@ -269,7 +270,7 @@ fn draw_state_segment(interval: &StateInterval, layout: &LanesLayout) -> Option<
         Liveness::Up if state.leads => {
             shapes.push(Shape::glyph(glyph::CROWN, from.moved(7.0, -8.0), 0.55, fill(colour)))
         }
-        Liveness::Up | Liveness::Down => {}
+        Liveness::Up | Liveness::Down | Liveness::Unknown => {}
     }
     let shape = Shape::group(shapes).test("stretch");
     Some(shape.with("data-of", interval.node.to_string()).with("data-state", name))

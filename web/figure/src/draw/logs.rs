@@ -279,6 +279,8 @@ fn row_header(
     shapes.extend(names::draw_centred(name, name_position, colour, Anchor::Start));
     if row.is_leader {
         shapes.push(Shape::glyph(glyph::CROWN, icon_position, font_size / 20.0, fill(colour)).title(wording::LEADER));
+    } else if row.is_unknown {
+        shapes.push(Shape::glyph(glyph::QUESTION_MARK, icon_position, font_size / 18.0, stroke(SOFT, 1.8)));
     } else if !row.is_running {
         shapes.push(Shape::path(glyph::cross(icon_position, font_size * 0.3), stroke(BAD, 1.8)));
     } else if let Some(badge) = wording::membership_badge(row.membership) {
@@ -306,7 +308,7 @@ fn row_header(
 /// A node's role and term. While the node knows no leader, its vote replaces the role.
 fn status_lines(view: &View, row: &Row, node: &NodeView, font: Font, max_width: f64) -> Vec<String> {
     if !row.is_running {
-        return vec![wording::DOWN.into()];
+        return vec![if row.is_unknown { view.role_display(node).text } else { wording::DOWN }.into()];
     }
     let is_vote_for_other = |candidate: &NodeId| *candidate != row.node && node.status.leader.is_none();
     let role = match node.status.voted_for.filter(is_vote_for_other) {

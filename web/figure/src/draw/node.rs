@@ -42,7 +42,7 @@ pub(super) fn draw(
 ) -> Shape {
     let id = shape.id;
     let full_radius = layout.radius;
-    let ring = if details.roles || shape.role_display.ring == RingStyle::Crossed {
+    let ring = if details.roles || matches!(shape.role_display.ring, RingStyle::Crossed | RingStyle::Unknown) {
         shape.role_display.ring
     } else {
         RingStyle::Plain
@@ -126,7 +126,7 @@ fn outline_paint(ring: RingStyle, membership: MemberStatus, colour: Colour) -> P
         RingStyle::Crowned => fill(colour).stroke(colour, 3.0),
         RingStyle::Small => tint(colour, 0.0).stroke(colour, 1.6),
         RingStyle::Paused => plain.dashed(1.0, 5.0),
-        RingStyle::Crossed => fill(SURFACE).stroke(FAINT, 1.6).dashed(2.0, 5.0),
+        RingStyle::Crossed | RingStyle::Unknown => fill(SURFACE).stroke(FAINT, 1.6).dashed(2.0, 5.0),
     };
     if matches!(membership, MemberStatus::Spare | MemberStatus::Standby | MemberStatus::Retired) {
         paint.dashed(0.5, 4.0)
@@ -162,7 +162,7 @@ fn draw_interior(
     let is_down = ring == RingStyle::Crossed;
     let (name_colour, detail_colour) = match ring {
         RingStyle::Crowned => (BACKGROUND, BACKGROUND),
-        RingStyle::Crossed => (MUTED, SOFT),
+        RingStyle::Crossed | RingStyle::Unknown => (MUTED, SOFT),
         RingStyle::Plain | RingStyle::Dashed | RingStyle::Small | RingStyle::Paused => (FOREGROUND, SOFT),
     };
     let has_role = has_role_inside(shape, layout, details);
@@ -220,6 +220,7 @@ fn role_icon(ring: RingStyle, membership: MemberStatus, position: Point, radius:
         RingStyle::Crossed => {
             Some(Shape::path(glyph::cross(position, radius * 0.13), stroke(BAD, (radius * 0.07).max(2.4))))
         }
+        RingStyle::Unknown => Some(Shape::glyph(glyph::QUESTION_MARK, position, radius / 44.0, stroke(MUTED, 2.2))),
         RingStyle::Paused => Some(Shape::glyph("M-4-5v9M4-5v9", position, radius / 44.0, stroke(FOREGROUND, 3.0))),
         RingStyle::Small if membership == MemberStatus::Observer => {
             Some(Shape::glyph(glyph::EYE, position, radius / 32.0, stroke(colour, 1.5)))

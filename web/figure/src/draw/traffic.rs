@@ -164,7 +164,8 @@ impl ClusterPicture {
 
     /// The space that the nodes, their labels and `overlay` leave for the labels of messages.
     fn label_plan<'a>(&self, painter: CardPainter<'a>, overlay: &[Shape]) -> LabelPlan<'a> {
-        let discs = self.layout.nodes().map(|(_, position)| (position, self.layout.radius + 1.0)).collect();
+        // The corners of a small node's term reach a little beyond its outline.
+        let discs = self.layout.nodes().map(|(_, position)| (position, self.layout.radius + 2.0)).collect();
         let mut occupancy = Occupancy { discs, boxes: self.occupancy.boxes.clone() };
         // A label may pass over the rim around a node, but not over the icons on it.
         occupancy.discs.extend(self.occupancy.discs.iter().filter(|(_, radius)| *radius < self.layout.radius));
@@ -306,5 +307,6 @@ fn drop_reason_text(reason: DropReason) -> &'static str {
         DropReason::ReceiverDown => "receiver is down",
         DropReason::SenderCrashed => "sender crashed first",
         DropReason::Manual => "dropped manually",
+        DropReason::NoConnection => "no connection",
     }
 }

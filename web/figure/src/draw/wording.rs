@@ -79,6 +79,9 @@ fn format_time(time: Time) -> String {
     }
 }
 
+/// The note on a live node whose records reach the relay late.
+pub(super) const LATE_REPORTS: &str = "reports late";
+
 pub(super) fn twin(peers: &str) -> String {
     format!("its twin talks to {peers}")
 }
@@ -209,8 +212,8 @@ pub(super) fn proof(report: &Report, names: &Names) -> Vec<String> {
 pub(super) fn overlap(NewViewTable { reporters, replica_count, .. }: &NewViewTable) -> [String; 3] {
     let quorum = reporters.len();
     [
-        format!("A commit needs {quorum} of {replica_count} prepared, so any {quorum} reports include a proof."),
-        format!("{quorum} prepare before a commit, so {quorum} of {replica_count} include one."),
+        format!("If it committed, {quorum} of {replica_count} prepared it, so any {quorum} reports include a proof."),
+        format!("If it committed, any {quorum} reports have a proof."),
         String::new(),
     ]
 }

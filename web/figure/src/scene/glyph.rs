@@ -2,6 +2,8 @@
 
 use super::geometry::Point;
 
+/// A question mark, for a live node that does not report.
+pub const QUESTION_MARK: &str = "M-3.6-3.4a3.6 3.4 0 1 1 5.4 3C.5.4 0 1 0 2.4M0 6.2v.1";
 /// A crown, which marks a leader.
 pub const CROWN: &str = "M-9.5 5.5-11-4.5-5-.5 0-7.5 5-.5 11-4.5 9.5 5.5Z";
 /// An eye, which marks an observer.

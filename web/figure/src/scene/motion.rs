@@ -169,7 +169,7 @@ pub fn loss_marks(
             let share = match loss.reason {
                 DropReason::SenderCrashed => 0.15,
                 DropReason::Cut => gap_crossing(&lane, loss.from, layout).unwrap_or(0.5),
-                DropReason::Loss | DropReason::Manual => 0.5,
+                DropReason::Loss | DropReason::Manual | DropReason::NoConnection => 0.5,
                 DropReason::ReceiverDown => 0.85,
             };
             marks.push(LossMark { position: lane.point_at(share), strength, reason: loss.reason });

@@ -62,7 +62,9 @@ pub fn check_quorum(view: &View, side: &[NodeId], weakened: bool) -> QuorumCheck
 
     let can_vote = |id: &&NodeId| {
         side.contains(id)
-            && view.nodes.get(*id).is_some_and(|node| node.liveness == Liveness::Up && !view.is_abstaining(node))
+            && view.nodes.get(*id).is_some_and(|node| {
+                matches!(node.liveness, Liveness::Up | Liveness::Unknown) && !view.is_abstaining(node)
+            })
     };
     let available_votes = |voters: &[NodeId]| voters.iter().filter(can_vote).count() as u32;
     let needed_votes = |voters: &[NodeId], weakened: bool| {

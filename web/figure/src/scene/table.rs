@@ -53,6 +53,8 @@ pub struct Row {
     pub node: NodeId,
     /// Whether the node is running. If not, the row shows its durable log.
     pub is_running: bool,
+    /// Whether the node is a live one that does not report.
+    pub is_unknown: bool,
     /// Whether the node is a leader.
     pub is_leader: bool,
     /// The node's membership status, such as voter or learner.
@@ -183,11 +185,16 @@ fn build_row(
     let longest = view.nodes.values().map(NodeView::last_index).max().unwrap_or_default();
     let is_member = !matches!(membership, MemberStatus::Spare | MemberStatus::Standby | MemberStatus::Retired);
     let ends_before_columns = log_columns.first().is_none_or(|column| first_missing < column.first());
-    let is_missing = is_member && ends_before_columns && first_missing < longest && !columns.is_empty();
+    let is_missing = is_member
+        && node.liveness != Liveness::Unknown
+        && ends_before_columns
+        && first_missing < longest
+        && !columns.is_empty();
     Row {
         missing: is_missing.then_some((first_missing, longest)),
         node: id,
         is_running: is_running(node),
+        is_unknown: node.liveness == Liveness::Unknown,
         is_leader,
         membership,
         commit: node.known_commit(),
@@ -196,7 +203,10 @@ fn build_row(
         snapshot,
         contents: view.snapshots.contents_at_node(node).cloned(),
         retained_columns: log_columns.iter().filter(|column| column.last() <= snapshot).count() as u64,
-        incoming_snapshot: transfer.and_then(|transfer| incoming_snapshot(transfer, node, columns)),
+        // The leader learns of the installation later.
+        incoming_snapshot: transfer
+            .filter(|transfer| transfer.index > snapshot)
+            .and_then(|transfer| incoming_snapshot(transfer, node, columns)),
         cells,
     }
 }
@@ -267,8 +277,8 @@ mod tests {
     use quorumscope_core::entry::{DurabilityClass, EntryKind, Tags};
     use quorumscope_core::protocols::pbft;
     use quorumscope_core::record::{Detail, Progress, Role};
-    use quorumscope_core::snapshot::LogBase;
-    use quorumscope_core::types::{ClientId, RequestNumber, WallTime};
+    use quorumscope_core::snapshot::{LogBase, SnapshotMeta};
+    use quorumscope_core::types::{ClientId, Digest, RequestNumber, WallTime};
 
     fn legend_labels(terms: &[u64], max_full_labels: usize) -> Vec<String> {
         let mut view = View::default();
@@ -359,6 +369,19 @@ mod tests {
         let rows = table(&view, 10).rows;
         assert_eq!(rows[0].incoming_snapshot, Some(IncomingSnapshot { first_column: 2, column_count: 4, transfer }));
         assert_eq!(rows[1].incoming_snapshot, None);
+
+        let receiver = view.nodes.get_mut(&NodeId(1)).unwrap();
+        receiver.base = LogBase { index: LogIndex(6), term: Term(1) };
+        receiver.log.clear();
+        receiver.snapshot = Some(SnapshotMeta {
+            index: LogIndex(6),
+            term: Term(1),
+            log_time: WallTime(0),
+            membership: Default::default(),
+            digest: Digest(0),
+            subscription: None,
+        });
+        assert_eq!(table(&view, 10).rows[0].incoming_snapshot, None, "the snapshot is installed");
     }
 
     #[test]

@@ -1,11 +1,20 @@
 //! The periods of a run whose records are missing.
 
 use quorumscope_core::record::{Body, Record};
-use quorumscope_core::types::Time;
+use quorumscope_core::types::{MonoTime, NodeId, RecordId, Time};
 
 use crate::traces::restatement;
 
-/// A gap lasts from its record until the next delivered message or expired timer.
+/// The origin in the IDs of the page's own gaps. It is neither a node nor the relay.
+const ORIGIN: NodeId = NodeId(u32::MAX - 2);
+
+/// A record that says that the page lacks the records from `at` on. Two such gaps never start at the same time.
+pub(crate) fn gap_record(at: Time, missing: Option<u64>) -> Record {
+    let id = RecordId { origin: ORIGIN, sequence: at.0 };
+    Record { id, cause: None, at, node: None, mono: MonoTime(0), body: Body::Gap { missing }, evaluations: Vec::new() }
+}
+
+/// A gap lasts from its record until the next segment, restated node, delivered message or expired timer.
 #[derive(Default)]
 pub(crate) struct Gaps {
     /// The start and end time of each gap that has ended, in order.
@@ -19,11 +28,19 @@ impl Gaps {
         // The gap at the start of a saved trace leaves no value stale.
         if matches!(record.body, Body::Gap { .. }) && record.id.origin != restatement::ORIGIN {
             self.open_since.get_or_insert(record.at);
-        } else if matches!(record.body, Body::Delivered { .. } | Body::DeadlineReached)
-            && let Some(start) = self.open_since.take()
+        } else if matches!(
+            record.body,
+            Body::SegmentBegan { .. } | Body::NodeState(_) | Body::Delivered { .. } | Body::DeadlineReached
+        ) && let Some(start) = self.open_since.take()
         {
             self.periods.push((start, record.at));
         }
+    }
+
+    /// Adds a past period, which replaces the gaps that start within it.
+    pub(crate) fn insert(&mut self, (start, end): (Time, Time)) {
+        self.periods.retain(|(other_start, _)| !(start..end).contains(other_start));
+        self.periods.insert(self.periods.partition_point(|(other_start, _)| *other_start < start), (start, end));
     }
 
     /// Forgets the gaps that have ended before `time`.
@@ -34,8 +51,6 @@ impl Gaps {
 
 #[cfg(test)]
 mod tests {
-    use quorumscope_core::types::{MonoTime, NodeId, RecordId};
-
     use super::*;
 
     #[test]

@@ -1,32 +1,62 @@
-//! Prepares a live stream's records for the timeline, and bounds their memory.
+//! Prepares a live stream's records for the timeline, fills its gaps, and bounds its memory.
+//!
+//! The relay sends the present first. The records of a gap go into a fork of the cursor, which takes over once they are
+//! complete. If memory is short, whole segments are evicted, by the same rule as in the relay.
+
+use std::sync::Arc;
 
 use quorumscope_core::record::{Body, Record};
-use quorumscope_core::types::{Time, TimeDelta};
+use quorumscope_core::types::{RecordId, Time, TimeDelta};
+use quorumscope_view::timeline::MAX_RECORDS;
 
+use super::gaps::gap_record;
+use crate::model::Laboratory;
+use crate::model::cursor::{Cursor, CursorLocation, to_record_time};
 use crate::source::DeliverySizes;
 
 /// The maximum growth of the page's heap since the stream began. It includes keyframes, captions and the nodes' logs.
 pub(crate) const MAX_BYTES: usize = 64 << 20;
 /// The heap must stay above `MAX_BYTES` while the stream delivers this many bytes. A seek or a search also allocates, and
 /// must not evict the records that the user is reading.
-pub(crate) const GRACE_WIRE_BYTES: usize = 1 << 20;
+pub(crate) const GRACE_WIRE_BYTES: usize = 256 << 10;
 /// At least this share of the records is dropped at once, because each drop takes time in proportion to all of them.
 const MIN_DROPPED_SHARE: f64 = 1.0 / 8.0;
 /// The history keeps this many records even beyond `MAX_BYTES`, in case the nodes' logs take that much by themselves.
 const MIN_RECORDS: u64 = 256;
 
-/// Tracks the size and the latest time of the retained records.
+/// The records after a filled gap are copied in chunks, because decoded records take ten times the memory.
+const CHUNK_RECORDS: u64 = 4_096;
+/// Segments are evicted before the timeline itself would drop its oldest records, whatever they are.
+const MAX_LIVE_RECORDS: u64 = MAX_RECORDS / 8 * 7;
+
+/// Tracks the size of the retained records, and the gap that is being filled.
 #[derive(Default)]
 pub(super) struct History {
+    pub(super) clock: StreamClock,
+    fill: Option<Fill>,
     /// The smallest size of the heap so far. `None` before the first records.
     other_bytes: Option<usize>,
     /// The bytes that the stream has delivered since the heap was last within the budget, or records were dropped.
     excess_wire_bytes: usize,
+}
+
+/// The records before a gap, and those that have arrived in its place.
+struct Fill {
+    gap: RecordId,
+    cursor: Cursor,
+    clock: StreamClock,
+    /// The time of the record after the gap.
+    end: Time,
+}
+
+/// The time of the latest record.
+#[derive(Default)]
+pub(super) struct StreamClock {
     latest_time: Time,
     last_departure: Option<Time>,
 }
 
-impl History {
+impl StreamClock {
     /// Makes the times of the next records fit for drawing.
     pub(super) fn adjust_times(&mut self, records: &mut [Record]) {
         for record in records {
@@ -37,7 +67,10 @@ impl History {
     /// Delays a record by a microsecond if it would end a flight of no duration, which could not be drawn. The relay
     /// causes such flights, because it gives a late record the time of its predecessor.
     fn adjust_time(&mut self, record: &mut Record) {
-        self.latest_time = self.latest_time.max(record.at);
+        // A gap starts at the previous record, whose time the relay may have evicted.
+        if !matches!(record.body, Body::Gap { .. }) || record.node.is_some() || self.latest_time == Time(0) {
+            self.latest_time = self.latest_time.max(record.at);
+        }
         if matches!(record.body, Body::Departed { .. } | Body::RequestSent { .. }) {
             self.last_departure = Some(self.latest_time);
         } else if matches!(record.body, Body::Delivered { .. }) && self.last_departure == Some(self.latest_time) {
@@ -50,7 +83,9 @@ impl History {
     pub(super) fn latest_time(&self) -> Time {
         self.latest_time
     }
+}
 
+impl History {
     /// How many of the `record_count` retained records to drop after a delivery.
     pub(super) fn records_to_drop(&mut self, record_count: u64, sizes: DeliverySizes) -> usize {
         let DeliverySizes { wire_bytes, heap_bytes } = sizes;
@@ -58,14 +93,105 @@ impl History {
         self.other_bytes = Some(other_bytes);
         let history_bytes = heap_bytes - other_bytes;
         self.excess_wire_bytes = if history_bytes > MAX_BYTES { self.excess_wire_bytes + wire_bytes } else { 0 };
-        if self.excess_wire_bytes < GRACE_WIRE_BYTES {
+        if self.excess_wire_bytes < GRACE_WIRE_BYTES && record_count <= MAX_LIVE_RECORDS {
             return 0;
         }
         self.excess_wire_bytes = 0;
 
-        let excess_share = (history_bytes - MAX_BYTES) as f64 / history_bytes as f64;
+        let excess_share = history_bytes.saturating_sub(MAX_BYTES) as f64 / history_bytes.max(1) as f64;
         let count = (record_count as f64 * excess_share.max(MIN_DROPPED_SHARE)) as u64;
         count.min(record_count.saturating_sub(MIN_RECORDS)) as usize
+    }
+}
+
+impl Laboratory {
+    /// Evicts records if the history has outgrown its budget.
+    pub(super) fn limit_history(&mut self, sizes: DeliverySizes) {
+        let linger = self.player.linger();
+        let length = self.player.run().cursor.timeline.len();
+        let target_length = length - self.live.history.records_to_drop(length, sizes) as u64;
+        while self.player.run().cursor.timeline.len() > target_length && self.evict_segment().is_some() {}
+
+        // The newest segments are too large by themselves.
+        let cursor = &mut self.player.run_mut().cursor;
+        if cursor.timeline.len() == length && target_length < length {
+            cursor.drop_oldest((length - target_length) as usize, linger);
+        }
+    }
+
+    /// Replaces the least important segment by a gap. Returns `None` if only the newest are left.
+    fn evict_segment(&mut self) -> Option<()> {
+        let linger = self.player.linger();
+        let cursor = &mut self.player.run_mut().cursor;
+        let timeline = &cursor.timeline;
+        let segment = cursor.segments.list().get(cursor.segments.next_to_evict()?)?;
+        let mut start = timeline.find(segment.id)?;
+        let end = timeline.segment_starts().find(|next| *next > start)?;
+
+        // Adjacent gaps become one.
+        let missing_at = |position| match timeline.record(position)?.body {
+            Body::Gap { missing } => Some(missing),
+            _ => None,
+        };
+        let mut missing = Some(end - start);
+        for earlier_missing in [missing_at(start.saturating_sub(1)), missing_at(end - 1)].into_iter().flatten() {
+            missing = missing.zip(earlier_missing).map(|(count, earlier_count)| count + earlier_count);
+        }
+        if missing_at(end - 1).is_some() {
+            missing = missing.map(|count| count - 1);
+        }
+        if missing_at(start.saturating_sub(1)).is_some() {
+            start -= 1;
+        }
+        let gap = gap_record(timeline.record(start)?.at, missing);
+        let run_positions = cursor.replace_with_gap(start..end, &gap, linger)?;
+        if let Some(list) = &mut self.player.events.list {
+            list.forget_range(run_positions);
+        }
+        Some(())
+    }
+
+    /// Adds the next records that belong in the place of `gap`.
+    pub(crate) fn on_past_records(&mut self, gap: RecordId, mut records: Vec<Record>, is_complete: bool) {
+        let linger = self.player.linger();
+        let cursor = &mut self.player.run_mut().cursor;
+        let earlier_fill = self.live.history.fill.take().filter(|fill| fill.gap == gap);
+        // The gap may have been evicted in the meantime.
+        let Some(position) = cursor.timeline.find(gap) else { return };
+        let time_at = |position| cursor.timeline.record(position).map(|record| record.at);
+        let mut fill = earlier_fill.unwrap_or_else(|| Fill {
+            gap,
+            cursor: cursor.fork(position),
+            clock: StreamClock { latest_time: time_at(position).unwrap_or_default(), last_departure: None },
+            end: time_at(position + 1).unwrap_or(to_record_time(cursor.known_until)),
+        });
+        fill.clock.adjust_times(&mut records);
+        for record in &mut records {
+            record.at = record.at.min(fill.end);
+        }
+        fill.cursor.push(records, fill.end);
+        if !is_complete {
+            self.live.history.fill = Some(fill);
+            return;
+        }
+
+        let later_count = cursor.timeline.len() - (position + 1);
+        let new_position = match cursor.position.checked_sub(position + 1) {
+            Some(offset) if offset > 0 => Some(fill.cursor.timeline.len() + offset),
+            Some(_) | None => None,
+        };
+        for chunk_start in (0..later_count).step_by(CHUNK_RECORDS as usize) {
+            let chunk = position + 1 + chunk_start..position + 1 + later_count.min(chunk_start + CHUNK_RECORDS);
+            let records = chunk.filter_map(|position| cursor.timeline.record(position)).map(Arc::unwrap_or_clone);
+            fill.cursor.push(records.collect(), to_record_time(cursor.known_until));
+            cursor.timeline.release_unused();
+        }
+        let location = CursorLocation { time: cursor.time, position: new_position };
+        cursor.replace_with(fill.cursor);
+        cursor.seek_location(location, linger);
+        if let Some(list) = &mut self.player.events.list {
+            *list = Default::default();
+        }
     }
 }
 
@@ -95,7 +221,7 @@ mod tests {
     #[test]
     fn reading_the_history_of_an_idle_cluster_does_not_evict_it() {
         let mut history = History::default();
-        let mut heartbeat = |heap_bytes| history.records_to_drop(50_000, DeliverySizes { wire_bytes: 500, heap_bytes });
+        let mut heartbeat = |heap_bytes| history.records_to_drop(50_000, DeliverySizes { wire_bytes: 200, heap_bytes });
         heartbeat(0);
         for _ in 0..10 {
             for _ in 0..1_000 {

@@ -12,19 +12,20 @@ use super::text;
 use crate::fault_buttons::view::FaultButton;
 use crate::model::cursor::to_record_time;
 use crate::model::faults::{Fault, Outage};
-use crate::model::{Effect, Laboratory, Notice, Preferences};
+
+use crate::model::{Effect, Laboratory, Notice, Origin, Preferences};
 use crate::narration::model::HeldSubject;
 use crate::narration::steps::Mode;
 use crate::notice;
 use crate::scene::motion::Micros;
-use crate::source::{DeliverySizes, Request};
+use crate::source::{Capabilities, Connection, DeliverySizes, Request};
 
 mod demo_client;
 pub mod gaps;
 pub(crate) mod history;
 mod leave_behind;
 pub(crate) mod pacer;
-mod slow_motion;
+pub(super) mod slow_motion;
 mod time_map;
 
 use leave_behind::{ClusterState, LeaveBehind};
@@ -43,6 +44,7 @@ const MIN_CLASS_SPEED: f64 = 0.25;
 /// The state of the live view.
 #[derive(Default)]
 pub(crate) struct LiveState {
+    connection: Connection,
     history: history::History,
     detector: slow_motion::SlowMotionDetector,
     pacer: pacer::Pacer,
@@ -58,10 +60,14 @@ pub(crate) struct LiveState {
 pub struct LiveStatus {
     /// The speed of the view. `None` if the user has paused or rewound it.
     pub pacing: Option<Pacing>,
+    /// The state of the connection to the relay.
+    pub connection: Connection,
     /// Whether requests arrive too fast to replay them all.
     pub is_sampling: bool,
     /// How far back the recorded history reaches, in whole seconds.
     pub history_seconds: u64,
+    /// How far back it reaches without a gap, if it has one.
+    pub unbroken_seconds: Option<u64>,
     /// Whether the demo client is switched on. `None` if the cluster has none.
     pub demo_client: Option<bool>,
     /// The cluster's protocol.
@@ -82,8 +88,10 @@ impl Laboratory {
         let is_teaching = self.is_teaching_cluster(preferences);
         Some(LiveStatus {
             pacing: if is_following { Some(self.live.pacer.pacing()) } else { None },
+            connection: self.live.connection,
             is_sampling: is_following && self.live.pacer.is_sampling(),
             history_seconds: run.cursor.marks.duration_seconds,
+            unbroken_seconds: run.cursor.marks.unbroken_seconds,
             demo_client: if is_teaching { Some(self.live.demo_client.is_on(&run.cursor.view)) } else { None },
             protocol: run.cursor.view.protocol_name(),
             names: run.cursor.view.names.clone(),
@@ -154,12 +162,11 @@ impl Laboratory {
         preferences: &Preferences,
     ) {
         let is_paced = self.player.playback.following && !self.is_paced_by_presenter(preferences);
-        let linger = self.player.linger();
         let cursor = &mut self.player.run_mut().cursor;
         let live = &mut self.live;
-        live.history.adjust_times(&mut records);
+        live.history.clock.adjust_times(&mut records);
         let record_count = records.len() as u64;
-        cursor.push(records, known_until.max(live.history.latest_time()));
+        cursor.push(records, known_until.max(live.history.clock.latest_time()));
 
         let timeline = &cursor.timeline;
         let protocol = timeline.protocol();
@@ -173,12 +180,21 @@ impl Laboratory {
             }
         }
 
-        let excess_count = live.history.records_to_drop(timeline.len(), sizes);
-        if excess_count > 0 {
-            let keyframe_position = timeline.keyframe_position(excess_count);
-            cursor.drop_oldest(if keyframe_position > 0 { keyframe_position } else { excess_count }, linger);
+        self.limit_history(sizes);
+    }
+
+    pub(crate) fn on_connection_changed(&mut self, connection: Connection) {
+        self.live.connection = connection;
+        // The relay's next description of the cluster restores the actions.
+        if !matches!(connection, Connection::Open { .. }) && !self.player.run().is_disconnected() {
+            self.player.run_mut().origin = Origin::Live(Capabilities::LIVE);
         }
-        cursor.timeline.thin_out_keyframes();
+    }
+
+    /// Whether the page has lost the relay, and is trying to reach it again.
+    #[must_use]
+    pub fn is_reconnecting(&self) -> bool {
+        self.live.connection == Connection::Lost && !self.player.run().is_disconnected()
     }
 
     /// Moves the cursor along the stream by one frame.
@@ -209,7 +225,8 @@ impl Laboratory {
             self.player.notice = None;
         }
 
-        let commands = self.background_commands(frame_ms, preferences);
+        let commands =
+            if self.is_reconnecting() { Vec::new() } else { self.background_commands(frame_ms, preferences) };
         if !commands.is_empty() {
             // The user's operations have ended. They would look unsent again once these writes displace them.
             self.player.run_mut().proposed_operations.clear();
@@ -354,6 +371,12 @@ impl Laboratory {
         if let Some(gap) = run.cursor.marks.gaps.iter().find(|(from, to)| (*from..*to).contains(&now)) {
             return Some(text::gap_warning(*gap));
         }
+        if self.live.connection == Connection::NoCluster && !run.is_disconnected() {
+            return Some(text::NO_NODES.into());
+        }
+        if self.is_reconnecting() {
+            return Some(text::reconnecting(to_record_time(run.cursor.known_until)));
+        }
         if !run.is_disconnected() {
             return None;
         }
@@ -368,7 +391,6 @@ mod tests {
 
     use super::*;
     use crate::shared::Shared;
-    use crate::source::Capabilities;
 
     #[test]
     fn suggestions_fit_protocol_and_source() {

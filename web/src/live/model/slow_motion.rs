@@ -2,7 +2,10 @@
 //!
 //! This module only times the playback. It reads ahead of the cursor and reports a period once that has succeeded, so
 //! the real duration is known before the period is shown. The captions and the list of episodes come from the narrator
-//! (`presentation::narration`), as on every other screen. Read `pacer` next.
+//! (`presentation::narration`), as on every other screen.
+//!
+//! The stream's times mix the clocks of several machines, so a duration comes from one node's monotonic clock. Read
+//! `pacer` next.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -12,8 +15,8 @@ use quorumscope_core::entry::EntryKind;
 use quorumscope_core::machine::session::Payload;
 use quorumscope_core::machine::user::Control;
 use quorumscope_core::protocol::Outcome;
-use quorumscope_core::record::{Body, ClientOperation, NodeStatus, Record, Verdict};
-use quorumscope_core::types::{ClientId, LogIndex, NodeId, RecordId, RequestNumber, Term, Time, TimeDelta};
+use quorumscope_core::record::{Body, ClientOperation, NodeStatus, Record, Reporting, Role, Verdict};
+use quorumscope_core::types::{ClientId, LogIndex, MonoTime, NodeId, RecordId, RequestNumber, Term, Time, TimeDelta};
 use quorumscope_lab::protocols::ProtocolName;
 use quorumscope_view::ProtocolExt as _;
 use quorumscope_view::milestone::Milestone;
@@ -36,6 +39,26 @@ pub struct SlowMotionPeriod {
     pub start: Time,
     /// The time of the last record.
     pub end: Time,
+    /// The duration by one node's clock. `None` if no node has recorded both ends.
+    pub duration: Option<TimeDelta>,
+}
+
+/// The time of a record, in the stream and on the clock of its origin.
+#[derive(Clone, Copy)]
+struct Moment {
+    at: Time,
+    origin: NodeId,
+    mono: MonoTime,
+}
+
+impl Moment {
+    fn of(record: &Record) -> Self {
+        Self { at: record.at, origin: record.id.origin, mono: record.mono }
+    }
+
+    fn duration_until(self, end: Self) -> Option<TimeDelta> {
+        if self.origin == end.origin { end.mono.0.checked_sub(self.mono.0).map(TimeDelta) } else { None }
+    }
 }
 
 /// The activity in a period.
@@ -52,7 +75,7 @@ pub enum PeriodKind {
 
 struct PendingRequest {
     id: (ClientId, RequestNumber),
-    start: Time,
+    start: Moment,
     operation: Option<Arc<ClientOperation>>,
 }
 
@@ -68,15 +91,19 @@ struct Transfer {
     /// `None` until the first chunk arrives.
     snapshot_index: Option<LogIndex>,
     start: Time,
+    /// The receiver's first record of the transfer.
+    first_record: Moment,
 }
 
 /// Tracks the periods that have started and not ended, to find the bounds of each replay.
 #[derive(Default)]
-pub(super) struct SlowMotionDetector {
+pub(crate) struct SlowMotionDetector {
     /// The highest term in which a node has followed a leader.
     term: Option<Term>,
     /// The time since which each node has wanted a new leader.
-    suspicions: LiteMap<NodeId, Time>,
+    suspicions: LiteMap<NodeId, Moment>,
+    /// The moment at which each of these nodes has become leader.
+    victories: LiteMap<NodeId, Moment>,
     /// The snapshot chunks that were sent and not delivered.
     chunks: VecDeque<Chunk>,
     /// The snapshot transfer to each receiver.
@@ -95,7 +122,7 @@ impl SlowMotionDetector {
     }
 
     /// Returns the period that `record` ends, if any.
-    pub(super) fn observe(&mut self, record: &Record, protocol: ProtocolName) -> Option<SlowMotionPeriod> {
+    pub(crate) fn observe(&mut self, record: &Record, protocol: ProtocolName) -> Option<SlowMotionPeriod> {
         if matches!(record.body, Body::Gap { .. }) {
             // The ends may be among the missing records.
             *self = Self::default();
@@ -104,10 +131,10 @@ impl SlowMotionDetector {
     }
 
     fn observe_request(&mut self, record: &Record) -> Option<SlowMotionPeriod> {
-        let start = record.at;
+        let start = Moment::of(record);
         let request = match &record.body {
             Body::RequestSent { client, number, operation, attempt, .. } => {
-                self.last_attempt = Some(start);
+                self.last_attempt = Some(start.at);
                 self.last_client = Some(*client);
                 if *attempt <= 1 && !operation.opens_session() {
                     self.track_request(PendingRequest {
@@ -120,7 +147,7 @@ impl SlowMotionDetector {
             }
             // A daemon proposes the page's request under another ID, and that is not a second request.
             Body::Proposed { client, number }
-                if self.last_client != Some(*client) && !self.has_waiting_client(start) =>
+                if self.last_client != Some(*client) && !self.has_waiting_client(start.at) =>
             {
                 self.track_request(PendingRequest { id: (*client, *number), start, operation: None });
                 return None;
@@ -150,7 +177,13 @@ impl SlowMotionDetector {
             }
             _ => return None,
         };
-        Some(SlowMotionPeriod { kind: PeriodKind::Request(request.operation), start: request.start, end: record.at })
+        let duration = request.start.duration_until(Moment::of(record));
+        Some(SlowMotionPeriod {
+            kind: PeriodKind::Request(request.operation),
+            start: request.start.at,
+            end: record.at,
+            duration,
+        })
     }
 
     fn track_request(&mut self, request: PendingRequest) {
@@ -167,9 +200,10 @@ impl SlowMotionDetector {
 
     fn observe_node(&mut self, record: &Record, protocol: ProtocolName) -> Option<SlowMotionPeriod> {
         let node = record.node?;
+        let now = Moment::of(record);
         match &record.body {
-            Body::Status(change) => return self.on_status(node, &change.status, protocol, record.at),
-            Body::Crashed { .. } => {
+            Body::Status(change) => return self.on_status(node, &change.status, protocol, now),
+            Body::Crashed { .. } | Body::Reporting(Reporting::Disconnected) => {
                 self.suspicions.remove(&node);
                 self.transfers.remove(&node);
             }
@@ -179,17 +213,17 @@ impl SlowMotionDetector {
                 let chunk = self.chunks.remove(position)?;
                 let snapshot_index = Some(chunk.snapshot_index);
                 if self.transfers.get(&node).is_none_or(|transfer| transfer.snapshot_index != snapshot_index) {
-                    self.transfers.insert(node, Transfer { snapshot_index, start: chunk.sent_at });
+                    self.transfers.insert(node, Transfer { snapshot_index, start: chunk.sent_at, first_record: now });
                 }
             }
             _ => match Milestone::from_record(record)? {
-                Milestone::LeaderSuspected => _ = self.suspicions.entry(node).or_insert(record.at),
+                Milestone::LeaderSuspected => _ = self.suspicions.entry(node).or_insert(now),
                 Milestone::ChunkSent(snapshot_index) => {
                     let chunk = Chunk { message: record.id, snapshot_index, sent_at: record.at };
                     push_bounded(&mut self.chunks, chunk);
                 }
                 Milestone::FetchBegan => {
-                    self.transfers.insert(node, Transfer { snapshot_index: None, start: record.at });
+                    self.transfers.insert(node, Transfer { snapshot_index: None, start: record.at, first_record: now });
                 }
                 Milestone::SnapshotInstalled => {
                     let transfer = self.transfers.remove(&node)?;
@@ -197,6 +231,7 @@ impl SlowMotionDetector {
                         kind: PeriodKind::Snapshot(node),
                         start: transfer.start,
                         end: record.at,
+                        duration: transfer.first_record.duration_until(now),
                     });
                 }
             },
@@ -209,8 +244,13 @@ impl SlowMotionDetector {
         node: NodeId,
         status: &NodeStatus,
         protocol: ProtocolName,
-        now: Time,
+        now: Moment,
     ) -> Option<SlowMotionPeriod> {
+        if status.role == Role::Leader && self.suspicions.contains_key(&node) {
+            self.victories.entry(node).or_insert(now);
+        } else {
+            self.victories.remove(&node);
+        }
         let leader = status.leader.filter(|leader| *leader != node)?;
         if self.term >= Some(status.term) {
             // A Byzantine replica may follow its leader while it requests another one.
@@ -222,15 +262,20 @@ impl SlowMotionDetector {
 
         self.term = Some(status.term);
         let suspicions = core::mem::take(&mut self.suspicions);
+        let victories = core::mem::take(&mut self.victories);
         // With rotating leaders, a new view is routine unless this node has timed out.
         let winner = if protocol.presentation().rotates_leaders { None } else { Some(leader) };
         let participants = winner.into_iter().chain([node]);
-        let suspicion_times = participants.filter_map(|node| suspicions.get(&node));
+        let suspicion_times = participants.filter_map(|node| Some(suspicions.get(&node)?.at));
 
         // One replica's request for a view change can stay unanswered for any length of time.
-        let trigger_time = if protocol.is_bft() { *suspicion_times.max()? } else { *suspicion_times.min()? };
-        let start = *suspicions.values().filter(|at| **at + LEADER_CHANGE_WINDOW >= trigger_time).min()?;
-        Some(SlowMotionPeriod { kind: PeriodKind::LeaderChange(winner), start, end: now })
+        let trigger_time = if protocol.is_bft() { suspicion_times.max()? } else { suspicion_times.min()? };
+        let is_related = |moment: &&Moment| moment.at + LEADER_CHANGE_WINDOW >= trigger_time;
+        let start = suspicions.values().filter(is_related).map(|moment| moment.at).min()?;
+        let measured_by = |node: NodeId, end: Moment| suspicions.get(&node).filter(is_related)?.duration_until(end);
+        let by_winner = victories.get(&leader).filter(|_| !protocol.is_bft()).and_then(|end| measured_by(leader, *end));
+        let duration = by_winner.or_else(|| measured_by(node, now));
+        Some(SlowMotionPeriod { kind: PeriodKind::LeaderChange(winner), start, end: now.at, duration })
     }
 }
 

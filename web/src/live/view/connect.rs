@@ -47,7 +47,7 @@ pub fn ConnectPage(props: &Props) -> Html {
                     <p class="quiet">{ text::TOKEN_NOTE }</p>
                 </li>
             </ol>
-            <p class="onward"><a href="docs/how-to/operating.html#watch-it-on-the-page">{ text::OWN_NODES }</a><a href="./#laboratory">{ text::SIMULATE }</a></p>
+            <p class="onward"><a href="docs/how-to/watch-native-nodes.html">{ text::OWN_NODES }</a><a href="./#laboratory">{ text::SIMULATE }</a></p>
         </main>
     }
 }

@@ -6,6 +6,7 @@ use crate::live::model::{LiveStatus, Pacing};
 use crate::live::text;
 use crate::model::Action;
 use crate::parts::click_handler;
+use crate::source::Connection;
 
 /// Renders the line.
 pub fn live_status((status, on_action): &(LiveStatus, Callback<Action>)) -> Html {
@@ -17,13 +18,21 @@ pub fn live_status((status, on_action): &(LiveStatus, Callback<Action>)) -> Html
         Some(Pacing::RealTime) => (text::REAL_TIME, None),
         None => (text::RECORDING, None),
     };
+    let speed = match status.connection {
+        Connection::NoCluster => text::WAITING.into(),
+        Connection::Lost => text::RECONNECTING.into(),
+        Connection::Open { lag_seconds: lag_seconds @ 1.. } if status.pacing.is_some() && duration.is_none() => {
+            text::lag(lag_seconds)
+        }
+        Connection::Open { .. } => speed.to_owned(),
+    };
     html! {
         <div class={classes!("live-status", duration.is_some().then_some("slow"))}>
             <b data-testid="playback">{ speed }</b>
             <p>
                 <span data-testid="episode">{ duration }</span>
                 <small>
-                    <span data-testid="history">{ text::history_length(status.history_seconds) }</span>
+                    <span data-testid="history">{ text::history_length(status.history_seconds, status.unbroken_seconds) }</span>
                     if status.is_sampling { { " " }<span data-testid="sampling">{ text::SAMPLING }</span> }
                 </small>
             </p>

@@ -214,7 +214,7 @@ impl Drivers {
                 next_timer = clock.time_of(self.nodes[index].next_sweep).clamp(Time(world.now.0 + 1), next_timer);
             }
             Liveness::Paused => {}
-            Liveness::Down | Liveness::Crashed | Liveness::Halted => self.fail_calls(world, index),
+            Liveness::Down | Liveness::Crashed | Liveness::Halted | Liveness::Unknown => self.fail_calls(world, index),
         }
         self.schedule(world, next_timer, DriverEvent::Sweep { node: index });
     }

@@ -81,6 +81,7 @@ impl CommandError {
 fn describe_liveness(liveness: Liveness) -> &'static str {
     match liveness {
         Liveness::Down => "down",
+        Liveness::Unknown => "in an unknown state",
         Liveness::Up => "running",
         Liveness::Paused => "paused",
         Liveness::Crashed => "crashed",

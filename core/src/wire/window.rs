@@ -7,46 +7,49 @@
 //!
 //! A link yields to other traffic that keeps a longer queue, like one that uses LEDBAT (RFC 6817).
 
-use std::time::Duration;
+use core::time::Duration;
 
-use quorumscope_core::protocol::BACKLOG_BYTES;
-use tokio::time::Instant;
+use crate::protocol::BACKLOG_BYTES;
 
 /// The window allows for at least this rate, which is 0.5 Mbit/s. It saves a distant peer the first round trips.
 const MIN_BYTES_PER_SECOND: f64 = 62_500.0;
 
-/// The congestion window of one link.
+/// The congestion window of one link: between two nodes, or from the relay to a viewer. Each `now` is the time since
+/// the link has opened.
 #[derive(Debug)]
-pub(super) struct Window {
+pub struct Window {
     queue_delay: Duration,
     min_round_trip: Option<Duration>,
     /// The confirmed bytes, as an exponential moving sum.
     recent_bytes: f64,
-    updated_at: Instant,
+    updated_at: Duration,
 }
 
 impl Window {
-    pub(super) fn new(queue_delay: Duration, now: Instant) -> Self {
-        Self { queue_delay, min_round_trip: None, recent_bytes: 0.0, updated_at: now }
+    /// Creates the window of a link that has just opened.
+    #[must_use]
+    pub fn new(queue_delay: Duration) -> Self {
+        Self { queue_delay, min_round_trip: None, recent_bytes: 0.0, updated_at: Duration::ZERO }
     }
 
     /// Records a pong that has taken `round_trip`, and that confirms `bytes` more than the previous one.
-    pub(super) fn on_confirmed(&mut self, now: Instant, bytes: u64, round_trip: Duration) {
+    pub fn on_confirmed(&mut self, now: Duration, bytes: u64, round_trip: Duration) {
         self.recent_bytes = self.recent_bytes_at(now) + bytes as f64;
         self.updated_at = now;
         self.min_round_trip = Some(self.min_round_trip.map_or(round_trip, |min| min.min(round_trip)));
     }
 
     /// The bytes that may be unconfirmed. A link that has reached this limit always has a backlog.
-    pub(super) fn limit_bytes(&self, now: Instant) -> u64 {
+    #[must_use]
+    pub fn limit_bytes(&self, now: Duration) -> u64 {
         let min_bytes = MIN_BYTES_PER_SECOND * self.two_round_trips().as_secs_f64();
         (self.recent_bytes_at(now).max(min_bytes) as u64).max(BACKLOG_BYTES)
     }
 
     /// The sum fades while the link is idle, because the link may be slower when it is used again.
-    fn recent_bytes_at(&self, now: Instant) -> f64 {
+    fn recent_bytes_at(&self, now: Duration) -> f64 {
         let horizon = self.two_round_trips() + self.queue_delay;
-        self.recent_bytes * (-(now - self.updated_at).div_duration_f64(horizon)).exp()
+        self.recent_bytes * (-now.saturating_sub(self.updated_at).div_duration_f64(horizon)).exp()
     }
 
     fn two_round_trips(&self) -> Duration {
@@ -64,8 +67,8 @@ mod tests {
 
     /// Sends through a bottleneck for 20 s. Returns the share of its rate that is used, and the longest wait for it.
     fn saturate(bytes_per_second: f64, round_trip: Duration) -> (f64, Duration) {
-        let start = Instant::now();
-        let mut window = Window::new(QUEUE_DELAY, start);
+        let start = Duration::ZERO;
+        let mut window = Window::new(QUEUE_DELAY);
         let mut in_flight = VecDeque::new();
         let mut now = start;
         let mut busy_until = start;
@@ -99,8 +102,8 @@ mod tests {
 
     #[test]
     fn idle_link_forgets_its_rate() {
-        let start = Instant::now();
-        let mut window = Window::new(QUEUE_DELAY, start);
+        let start = Duration::ZERO;
+        let mut window = Window::new(QUEUE_DELAY);
         window.on_confirmed(start, 1 << 20, Duration::from_millis(1));
         assert_eq!(window.limit_bytes(start), 1 << 20);
         assert_eq!(window.limit_bytes(start + Duration::from_secs(1)), BACKLOG_BYTES);
