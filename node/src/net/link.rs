@@ -4,7 +4,7 @@
 //! A slow link also pauses the records, so that those that follow are recent.
 
 use bytes::Bytes;
-use quorumscope_core::record::Record;
+use quorumscope_core::record::{Body, Record};
 use quorumscope_core::types::{NodeId, Time};
 use quorumscope_core::wire::{ErrorCode, Frame, Hello, RecordBatch, VERSION, WireError};
 
@@ -51,6 +51,8 @@ pub struct RelayLink {
     pub has_lost_frames: bool,
     /// The bytes of the frames that were queued on this connection.
     sent_bytes: u64,
+    /// `sent_bytes` after the state that has followed the last gap.
+    restated_bytes: u64,
     /// Whether the records pause until the link has carried those in its buffers.
     is_draining: bool,
     /// Only set if the records must not reveal commands or state.
@@ -62,7 +64,15 @@ impl RelayLink {
     pub fn spawn(address: RelayAddress, seed: u64) -> Self {
         let hello = Frame::Hello(address.hello).encode();
         let socket = Socket::spawn(address.url, Some(hello), seed, decode_event, || LinkEvent::Down);
-        Self { socket, is_up: false, has_lost_frames: false, sent_bytes: 0, is_draining: false, redactor: None }
+        Self {
+            socket,
+            is_up: false,
+            has_lost_frames: false,
+            sent_bytes: 0,
+            restated_bytes: 0,
+            is_draining: false,
+            redactor: None,
+        }
     }
 
     /// Makes [`Self::publish`] remove an application's data from all records.
@@ -77,6 +87,7 @@ impl RelayLink {
         }
         self.is_up = false;
         self.sent_bytes = 0;
+        self.restated_bytes = 0;
         self.is_draining = false;
     }
 
@@ -88,7 +99,9 @@ impl RelayLink {
     /// Pauses or resumes the records according to a [`Frame::Probe`]. A pause counts as a loss of frames.
     pub(crate) fn adapt_to_probe(&mut self, received_bytes: u64, is_delayed: bool) {
         let unreceived_bytes = self.sent_bytes.saturating_sub(received_bytes);
-        if is_delayed && unreceived_bytes > MAX_DELAYED_BYTES {
+        // A large state must not cause the next gap, which would be followed by that state again.
+        let bytes_after_state = self.sent_bytes - self.restated_bytes;
+        if is_delayed && unreceived_bytes.min(bytes_after_state) > MAX_DELAYED_BYTES {
             self.is_draining = true;
             self.has_lost_frames = true;
         } else if unreceived_bytes < DRAINED_BYTES {
@@ -113,12 +126,16 @@ impl RelayLink {
     /// Sends the records, or keeps them while disconnected. Returns `false` if too many accumulated and were dropped.
     pub fn publish(&mut self, records: &mut Vec<Record>, now: Time) -> bool {
         if self.is_up {
+            let has_gap = records.iter().any(|record| matches!(record.body, Body::Gap { .. }));
             let frames = match &mut self.redactor {
                 Some(redactor) => RecordBatch::pack(redactor.encode_all(records), now),
                 None => RecordBatch::frames(records.drain(..), now),
             };
             for frame in frames {
                 self.enqueue(frame);
+            }
+            if has_gap {
+                self.restated_bytes = self.sent_bytes;
             }
         } else if records.len() > MAX_UNPUBLISHED_RECORDS {
             records.clear();
@@ -184,6 +201,20 @@ mod tests {
         assert!(link.has_lost_frames && !link.take_loss());
         link.adapt_to_probe(99_000, true);
         assert!(link.take_loss());
+
+        let record = |body| Record {
+            id: Default::default(),
+            cause: None,
+            at: Time(0),
+            node: None,
+            mono: Default::default(),
+            body,
+            evaluations: Vec::new(),
+        };
+        let large_state = Body::Halted { fault: "x".repeat(200_000) };
+        link.publish(&mut vec![record(Body::Gap { missing: None }), record(large_state)], Time(0));
+        link.adapt_to_probe(100_000, true);
+        assert!(!link.has_lost_frames, "the state alone causes no pause");
     }
 
     #[tokio::test]
