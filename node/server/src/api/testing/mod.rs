@@ -154,17 +154,17 @@ pub async fn send_on(
     TestResponse { status: head.status.as_u16(), headers: head.headers, text, json }
 }
 
-/// Returns a free base port for up to four nodes, below the ephemeral port range. Each test gets a different one.
+/// Returns a free base port for up to nine nodes, below the ephemeral port range. Each test gets a different one.
 ///
 /// A listener on the base port, which no node uses, reserves the slot. Otherwise, the process of another test could
 /// take the ports before the nodes start, or while they are down.
 pub fn free_base_port<D: TestDaemon>() -> u16 {
-    // The range has 20 blocks of 200 ports. A block has 20 slots of 5 ports, and as many again 100 ports higher.
-    const SLOTS_PER_BLOCK: u16 = 20;
+    // The range has 20 blocks of 200 ports. A block has 10 slots of 10 ports, and as many again 100 ports higher.
+    const SLOTS_PER_BLOCK: u16 = 10;
     const BLOCK_COUNT: u16 = 20;
     const SLOT_COUNT: u16 = BLOCK_COUNT * SLOTS_PER_BLOCK;
     const PORTS_PER_BLOCK: u16 = 200;
-    const PORTS_PER_SLOT: u16 = 5;
+    const PORTS_PER_SLOT: u16 = 10;
     const SECOND_PORT_OFFSET: u16 = 100;
     /// A process that runs many tests releases its oldest slots.
     const MAX_RESERVATIONS: usize = SLOT_COUNT as usize / 2;
@@ -178,7 +178,7 @@ pub fn free_base_port<D: TestDaemon>() -> u16 {
         let slot = (first_slot + SLOTS_TRIED.fetch_add(1, Relaxed)) % SLOT_COUNT;
         let base = D::FIRST_PORT + slot / SLOTS_PER_BLOCK * PORTS_PER_BLOCK + slot % SLOTS_PER_BLOCK * PORTS_PER_SLOT;
         let Ok(reservation) = bind(base) else { continue };
-        if (1..=4).all(|node| bind(base + node).is_ok() && bind(base + SECOND_PORT_OFFSET + node).is_ok()) {
+        if (1..PORTS_PER_SLOT).all(|node| bind(base + node).is_ok() && bind(base + SECOND_PORT_OFFSET + node).is_ok()) {
             let mut reservations = RESERVATIONS.lock().unwrap();
             reservations.push_front(reservation);
             reservations.truncate(MAX_RESERVATIONS);
