@@ -127,8 +127,8 @@ pub enum Frame {
     Rejoin {
         /// The request to join.
         hello: Hello,
-        /// The last [`BlockPiece::next_position`] of the present that the viewer has received.
-        position: u64,
+        /// What the viewer has received.
+        bookmark: Bookmark,
     },
     /// Records for a viewer.
     Block(BlockPiece),
@@ -427,6 +427,6 @@ impl WireError {
 mod block;
 mod codec;
 mod window;
-pub use block::{BlockPiece, BlockReader, BlockWriter};
+pub use block::{BlockPiece, BlockReader, BlockWriter, Bookmark, MAX_UNFILLED_GAPS};
 pub use codec::{RecordBatch, decode_message, encode_message};
 pub use window::Window;

@@ -15,7 +15,7 @@ use bytes::{Buf as _, Bytes};
 use futures_util::stream::{SplitSink, SplitStream};
 use futures_util::{SinkExt as _, StreamExt as _};
 use quorumscope_core::types::TimeDelta;
-use quorumscope_core::wire::{ErrorCode, Frame, Hello, Problem, Role, Window};
+use quorumscope_core::wire::{Bookmark, ErrorCode, Frame, Hello, Problem, Role, Window};
 use tokio::sync::{mpsc, watch};
 use tokio::time::{MissedTickBehavior, interval_at, timeout};
 
@@ -83,7 +83,7 @@ async fn send_close(sink: &mut Sink, close_reason: CloseReason) {
 
 async fn run_session(sink: &mut Sink, source: &mut Source, entrance: &mut Entrance) -> CloseReason {
     let handshake = authenticate(source, &entrance.rooms, entrance.may_be_node);
-    let (hello, position, room) = match entrance.permit.authenticate(handshake).await {
+    let (hello, bookmark, room) = match entrance.permit.authenticate(handshake).await {
         Some(Ok(admitted)) => admitted,
         Some(Err(close_reason)) => return close_reason,
         None => return Some(ErrorCode::Full.with_message("the relay has reached its connection limit")),
@@ -103,7 +103,7 @@ async fn run_session(sink: &mut Sink, source: &mut Source, entrance: &mut Entran
         match hello.role {
             Role::Node(_) | Role::Host => write_to_publisher(sink, outgoing_frames).await,
             Role::Observer | Role::Controller => {
-                write_to_viewer(sink, room, Viewer::resuming(position), outgoing_frames, pongs).await
+                write_to_viewer(sink, room, Viewer::resuming(bookmark), outgoing_frames, pongs).await
             }
         }
     };
@@ -137,17 +137,17 @@ async fn close_requested(mut close_receiver: watch::Receiver<CloseReason>) -> Cl
     }
 }
 
-/// Waits for the hello frame and authenticates it. Also returns the position at which a viewer resumes.
+/// Waits for the hello frame and authenticates it. Also returns where a viewer resumes.
 async fn authenticate<'a>(
     source: &mut Source,
     rooms: &'a Rooms,
     may_be_node: bool,
-) -> Result<(Hello, Option<u64>, &'a Room), CloseReason> {
+) -> Result<(Hello, Option<Bookmark>, &'a Room), CloseReason> {
     let Ok(message) = timeout(HELLO_TIMEOUT, next_message(source)).await else { return Err(Some(hello_expected())) };
     let Message::Binary(bytes) = message? else { return Err(Some(hello_expected())) };
-    let (hello, position) = match Frame::decode_within(&bytes, MAX_HELLO_BYTES) {
+    let (hello, bookmark) = match Frame::decode_within(&bytes, MAX_HELLO_BYTES) {
         Ok(Frame::Hello(hello)) => (hello, None),
-        Ok(Frame::Rejoin { hello, position }) => (hello, Some(position)),
+        Ok(Frame::Rejoin { hello, bookmark }) => (hello, Some(bookmark)),
         Ok(_) => return Err(Some(hello_expected())),
         Err(error) => return Err(Some(error.code().with_message(error.to_string()))),
     };
@@ -156,7 +156,7 @@ async fn authenticate<'a>(
         && let Some(role) = room.granted_role(&hello)
         && (may_be_node || matches!(role, Role::Observer | Role::Controller))
     {
-        return Ok((Hello { role, ..hello }, position, room));
+        return Ok((Hello { role, ..hello }, bookmark, room));
     }
     // An unknown room and a wrong token produce the same error, so that clients cannot enumerate rooms.
     let text = "the token is wrong, or is from an earlier start of serve; open the link that serve printed";

@@ -49,6 +49,11 @@ pub(crate) fn relay_record(position: u64, place: Place, at: Time, body: Body) ->
     Record { id, cause: None, at, node: None, mono: MonoTime(0), body, evaluations: Vec::new() }
 }
 
+/// The position to which the relay's record `id` belongs.
+pub(crate) fn position_of(id: RecordId) -> u64 {
+    id.sequence / 3
+}
+
 /// Consecutive records of one segment.
 #[derive(Clone, Debug)]
 pub(crate) struct Block {

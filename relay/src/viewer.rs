@@ -12,9 +12,9 @@ use std::ops::Range;
 use bytes::Bytes;
 use quorumscope_core::record::Body;
 use quorumscope_core::types::{RecordId, Time, TimeDelta};
-use quorumscope_core::wire::{BlockPiece, BlockWriter, Frame};
+use quorumscope_core::wire::{BlockPiece, BlockWriter, Bookmark, Frame, MAX_UNFILLED_GAPS};
 
-use crate::stream::{Block, Place, Stream, relay_record};
+use crate::stream::{Block, Place, Stream, position_of, relay_record};
 
 /// The largest piece of a block. It bounds the viewer's write buffer.
 const PIECE_BYTES: usize = 16 << 10;
@@ -27,9 +27,6 @@ const MAX_LAG_IN_STATES: TimeDelta = TimeDelta::from_secs(15);
 
 /// After the states, a viewer is left alone unless its lag grows by this much.
 const LAG_TOLERANCE: TimeDelta = TimeDelta::from_millis(500);
-
-/// The most gaps of one viewer that wait to be filled. The oldest is given up.
-const MAX_UNFILLED_GAPS: usize = 16;
 
 /// The parts of a room that its viewers read.
 pub(crate) trait Feed {
@@ -77,9 +74,19 @@ pub(crate) struct Viewer {
 }
 
 impl Viewer {
-    /// Creates a viewer that has received the records before `position` on an earlier connection.
-    pub(crate) fn resuming(position: Option<u64>) -> Self {
-        Self { position, ..Self::default() }
+    /// Creates a viewer that has read up to `bookmark` on an earlier connection.
+    pub(crate) fn resuming(bookmark: Option<Bookmark>) -> Self {
+        let Some(Bookmark { position, gaps }) = bookmark else { return Self::default() };
+        let mut unfilled = VecDeque::<UnfilledGap>::new();
+        for (id, positions) in gaps.into_iter().take(MAX_UNFILLED_GAPS) {
+            // With overlapping gaps, a viewer could ask for the same blocks many times.
+            if unfilled.back().is_none_or(|last| last.positions.end <= positions.start)
+                && positions.start <= positions.end
+            {
+                unfilled.push_back(UnfilledGap { id, positions, at: Time(0), is_selective: !unfilled.is_empty() });
+            }
+        }
+        Self { position: Some(position), unfilled, ..Self::default() }
     }
 
     /// The next frame, or `None` if the viewer has everything so far.
@@ -91,6 +98,10 @@ impl Viewer {
             return Some(frame);
         }
         if self.past.is_none() {
+            // Replacing a gap by an equal one would only make the page copy its history.
+            while self.unfilled.front()?.is_hopeless(feed.stream()) {
+                self.unfilled.pop_front();
+            }
             let gap = self.unfilled.front_mut()?;
             if gap.positions.is_empty() {
                 return self.unfilled.pop_front().map(|gap| Frame::Filled(gap.id));
@@ -171,7 +182,6 @@ impl Viewer {
             writer.push(&marker);
             let gap = UnfilledGap { id: marker.id, positions, at: gap_start, is_selective: self.entered_at.is_some() };
             if gap.first_wanted(feed.stream()).is_some() {
-                // The first gap may be partly filled already.
                 if self.unfilled.len() == MAX_UNFILLED_GAPS {
                     self.unfilled.remove(1);
                 }
@@ -185,6 +195,11 @@ impl Viewer {
 }
 
 impl UnfilledGap {
+    /// Whether the viewer has received nothing for this gap, and the stream has nothing for it.
+    fn is_hopeless(&self, stream: &Stream) -> bool {
+        position_of(self.id) == self.positions.start && self.first_wanted(stream).is_none()
+    }
+
     fn first_wanted<'a>(&self, stream: &'a Stream) -> Option<&'a Block> {
         let mut blocks =
             stream.blocks_from(self.positions.start).take_while(|block| block.positions.end <= self.positions.end);

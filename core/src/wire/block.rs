@@ -3,16 +3,31 @@
 //! A block holds consecutive records in postcard encoding, compressed with LZ4. The relay compresses it once for all
 //! viewers, and sends it in pieces, so that a large record enlarges no viewer's buffer.
 
+use std::ops::Range;
+
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::{MAX_FRAME_BYTES, WireError};
-use crate::record::Record;
+use super::{MAX_FRAME_BYTES, RELAY, WireError};
+use crate::record::{Body, Record};
 use crate::types::{RecordId, Time};
 
 /// The largest block that a reader accepts, before and after compression. A relay ends a block long before this size,
 /// but its last record may fill a frame.
 const MAX_BLOCK_BYTES: usize = 2 * MAX_FRAME_BYTES;
+
+/// The most gaps of one viewer that wait to be filled. Beyond that, the second oldest is given up, because the oldest may
+/// be partly filled.
+pub const MAX_UNFILLED_GAPS: usize = 16;
+
+/// How far a viewer has read a relay's stream.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Bookmark {
+    /// The last [`BlockPiece::next_position`] of the present.
+    pub position: u64,
+    /// The relay's `Gap` records that are not filled, oldest first, each with the positions that it still lacks.
+    pub gaps: Vec<(RecordId, Range<u64>)>,
+}
 
 /// A part of a block.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -56,11 +71,12 @@ impl BlockWriter {
     }
 }
 
-/// Joins the pieces that arrive on one connection.
+/// Joins the pieces of blocks, and remembers where the next connection resumes.
 #[derive(Debug, Default)]
 pub struct BlockReader {
     present: Vec<u8>,
     past: Vec<u8>,
+    bookmark: Option<Bookmark>,
 }
 
 impl BlockReader {
@@ -75,9 +91,7 @@ impl BlockReader {
             return Err(TOO_LARGE);
         }
         compressed.extend_from_slice(&piece.bytes);
-        if piece.next_position.is_none() {
-            return Ok(Vec::new());
-        }
+        let Some(next_position) = piece.next_position else { return Ok(Vec::new()) };
 
         let compressed = core::mem::take(compressed);
         let (size, _) = lz4_flex::block::uncompressed_size(&compressed).map_err(|_| WireError::Malformed)?;
@@ -92,6 +106,42 @@ impl BlockReader {
             records.push(record);
             remaining = after_record;
         }
+        self.bookmark.get_or_insert_default().advance(piece.gap, &records, next_position);
         Ok(records)
+    }
+
+    /// Notes a [`Frame::Filled`](super::Frame::Filled). The relay fills gaps in order, so it has given up the earlier ones.
+    pub fn on_filled(&mut self, gap: RecordId) {
+        if let Some(bookmark) = &mut self.bookmark {
+            bookmark.gaps.retain(|(id, _)| id.sequence > gap.sequence);
+        }
+    }
+
+    /// Drops the incomplete blocks of the last connection. Returns where the next one resumes, if any block has arrived.
+    pub fn resume(&mut self) -> Option<Bookmark> {
+        self.present.clear();
+        self.past.clear();
+        self.bookmark.clone()
+    }
+}
+
+impl Bookmark {
+    fn advance(&mut self, gap: Option<RecordId>, records: &[Record], next_position: u64) {
+        if let Some(gap) = gap {
+            if let Some((_, positions)) = self.gaps.iter_mut().find(|(id, _)| *id == gap) {
+                positions.start = next_position;
+            }
+            return;
+        }
+        self.position = next_position;
+        // The relay announces a jump in a block of its own, which ends with the gap.
+        if let Some(Record { id, body: Body::Gap { missing: Some(missing) }, .. }) = records.last()
+            && id.origin == RELAY
+        {
+            if self.gaps.len() == MAX_UNFILLED_GAPS {
+                self.gaps.remove(1);
+            }
+            self.gaps.push((*id, next_position.saturating_sub(*missing)..next_position));
+        }
     }
 }

@@ -179,7 +179,7 @@ fn sample_frames() -> Vec<Frame> {
         Frame::ProbeReply { sent: Time(6), at: Time(7), unconnected: vec![NodeId(2)] },
         Frame::Rejoin {
             hello: Hello { role: Role::Observer, room: "demo".into(), token: "secret".into(), cluster: None },
-            position: 7,
+            bookmark: crate::wire::Bookmark { position: 7, gaps: vec![(id, 2..5)] },
         },
     ]
 }

@@ -91,7 +91,6 @@ struct TestViewer {
     reader: BlockReader,
     records: Vec<Record>,
     filling: Vec<Record>,
-    position: Option<u64>,
     /// The bytes that the link can still carry.
     credit: i64,
 }
@@ -105,11 +104,9 @@ impl TestViewer {
             self.credit -= frame.encode().len() as i64;
             match frame {
                 Frame::Block(piece) if piece.gap.is_some() => self.filling.extend(self.reader.read(&piece).unwrap()),
-                Frame::Block(piece) => {
-                    self.records.extend(self.reader.read(&piece).unwrap());
-                    self.position = piece.next_position.or(self.position);
-                }
+                Frame::Block(piece) => self.records.extend(self.reader.read(&piece).unwrap()),
                 Frame::Filled(gap) => {
+                    self.reader.on_filled(gap);
                     let index = self.records.iter().position(|record| record.id == gap).expect("the gap has arrived");
                     self.records.splice(index..=index, self.filling.drain(..));
                 }
@@ -119,9 +116,7 @@ impl TestViewer {
     }
 
     fn reconnect(&mut self) {
-        self.viewer = Viewer::resuming(self.position);
-        self.reader = BlockReader::default();
-        self.filling.clear();
+        self.viewer = Viewer::resuming(self.reader.resume());
     }
 
     fn lag(&self, room: &TestRoom) -> TimeDelta {
@@ -224,12 +219,36 @@ fn reconnected_viewer_misses_nothing_that_the_relay_has() {
 }
 
 #[test]
+fn history_keeps_loading_across_dropped_connections() {
+    for ticks_per_connection in [30, 47, 100] {
+        let mut room = TestRoom::new();
+        room.run(30, 100);
+        let fault_time = room.fault();
+        room.run(120, 100);
+
+        let mut viewer = TestViewer::default();
+        for tick in 1..=600 {
+            room.tick(100);
+            viewer.receive(&mut room, 10_000);
+            if tick % ticks_per_connection == 0 {
+                viewer.reconnect();
+            }
+        }
+        viewer.receive(&mut room, UNLIMITED);
+        viewer.assert_complete(&room);
+        assert_eq!(viewer.fault_times(), [fault_time], "{ticks_per_connection}");
+    }
+}
+
+#[test]
 fn position_of_another_stream_starts_afresh() {
     for position in [7, FIRST_POSITION + 1_000_000] {
         let mut room = TestRoom::new();
         room.run(1, 10);
-        let mut viewer = TestViewer { position: Some(position), ..TestViewer::default() };
-        viewer.reconnect();
+        let mut viewer = TestViewer {
+            viewer: Viewer::resuming(Some(Bookmark { position, gaps: Vec::new() })),
+            ..TestViewer::default()
+        };
         viewer.receive(&mut room, UNLIMITED);
         viewer.assert_complete(&room);
     }

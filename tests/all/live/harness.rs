@@ -171,8 +171,6 @@ pub struct Watcher {
     pub records: Vec<Record>,
     /// The records that fill gaps.
     pub past_records: Vec<Record>,
-    /// The position at which a new connection resumes.
-    pub position: Option<u64>,
     reader: BlockReader,
     last_command_number: u64,
 }
@@ -193,7 +191,6 @@ impl Watcher {
             cluster: None,
             records: Vec::new(),
             past_records: Vec::new(),
-            position: None,
             reader: BlockReader::default(),
             last_command_number: 0,
         }
@@ -203,9 +200,8 @@ impl Watcher {
     pub async fn reconnect(&mut self, url: &str) {
         let hello = Hello { role: Role::Observer, room: ROOM.into(), token: test_tokens().observer, cluster: None };
         self.connection = TestConnection::connect(url).await;
-        self.reader = BlockReader::default();
-        let frame = match self.position {
-            Some(position) => Frame::Rejoin { hello, position },
+        let frame = match self.reader.resume() {
+            Some(bookmark) => Frame::Rejoin { hello, bookmark },
             None => Frame::Hello(hello),
         };
         self.connection.send(&frame).await;
@@ -227,8 +223,8 @@ impl Watcher {
                     self.view.fold(&record);
                     self.records.push(record);
                 }
-                self.position = piece.next_position.or(self.position);
             }
+            Frame::Filled(gap) => self.reader.on_filled(*gap),
             Frame::Problem(problem) => panic!("{problem}"),
             _ => {}
         }

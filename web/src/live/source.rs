@@ -128,8 +128,6 @@ struct Session {
     /// The microseconds by which the relay's epoch is later than the page's. A relay that restarts counts anew.
     epoch_shift: i64,
     reader: BlockReader,
-    /// The position in the relay's stream after the last block of the present.
-    position: Option<u64>,
     /// Whether the present has yet to continue on this connection.
     is_resuming: bool,
     /// The time of the newest record.
@@ -158,7 +156,6 @@ impl LiveSource {
             cluster: None,
             epoch_shift: 0,
             reader: BlockReader::default(),
-            position: None,
             is_resuming: false,
             known_until: Time(0),
             backlog: Backlog::default(),
@@ -222,11 +219,13 @@ impl Session {
         self.silent_checks = 0;
     }
 
-    fn send_hello(&self) {
+    fn send_hello(&mut self) {
         let Attachment { room, token, .. } = self.attachment.clone();
         let hello = Hello { role: Role::Controller, room, token, cluster: None };
-        self.send(&match self.position {
-            Some(position) => Frame::Rejoin { hello, position },
+        let bookmark = self.reader.resume();
+        self.is_resuming = bookmark.is_some();
+        self.send(&match bookmark {
+            Some(bookmark) => Frame::Rejoin { hello, bookmark },
             None => Frame::Hello(hello),
         });
     }
@@ -241,7 +240,6 @@ impl Session {
     fn on_close(&mut self, weak: &WeakSession) {
         self.socket = None;
         self.role = None;
-        self.reader = BlockReader::default();
         self.deliver(weak);
         match self.problem.take() {
             Some(problem) if problem.code == ErrorCode::NotAdmitted => {
@@ -300,6 +298,7 @@ impl Session {
             Frame::Cluster(cluster) => self.on_cluster(&cluster),
             Frame::Block(piece) => return self.on_piece(weak, &piece),
             Frame::Filled(gap) => {
+                self.reader.on_filled(gap);
                 self.backlog.complete(gap);
                 self.deliver(weak);
             }
@@ -321,7 +320,6 @@ impl Session {
     fn on_welcome(&mut self, role: Role) {
         self.role = Some(role);
         self.was_admitted = true;
-        self.is_resuming = self.position.is_some();
         self.relay_lag = TimeDelta(0);
         self.has_cluster = false;
         self.backlog.on_connected();
@@ -353,7 +351,6 @@ impl Session {
         if piece.gap.is_none()
             && let Some((first, last)) = records.first().zip(records.last())
         {
-            self.position = piece.next_position;
             let interrupted_at = self.known_until;
             self.known_until = self.known_until.max(last.at);
             // A relay that has restarted begins a new stream, and cannot know what the page has missed.
