@@ -1,6 +1,7 @@
 // node extras/bench/node/live.mjs [--protocol raft] [--rate 1000] [--seconds 60] [--value-bytes 6] [--faults 0]
 // Measures the live view against separate daemons: how long a leader change and a snapshot transfer stay on the screen,
 // and the view's lag, memory and history under load. Each fault kills and restarts a follower. Exits with 1 if a target is missed.
+// With `--old BINARY --old-page DIR`, it only compares the unbroken history with that of a second build.
 // QUORUMSCOPE_BIN and QUORUMSCOPE_PAGE choose the builds, which should be optimised.
 import { spawn } from "node:child_process";
 import { randomBytes } from "node:crypto";
@@ -29,6 +30,8 @@ const { values: options } = parseArgs({
     "value-bytes": { type: "string", default: "6" },
     faults: { type: "string", default: "0" },
     port: { type: "string", default: "7900" },
+    old: { type: "string" },
+    "old-page": { type: "string" },
   },
 });
 
@@ -113,30 +116,57 @@ async function load(write, seconds) {
   return succeeded;
 }
 
-/** Goes to each crash in the event list, and returns the number of those at which the picture and the debugger open. */
+/** Goes to each crash in the event list, and returns the number of those after which the debugger shows a step. */
 async function openCrashes(page) {
-  await page.getByTestId("open-events").dispatchEvent("click");
-  await page.getByTestId("event-filter").fill("crashed");
+  const click = (name) => page.getByTestId(name).dispatchEvent("click");
+  const time = () => page.getByTestId("timeline").evaluate((strip) => Number(strip.ariaValueNow));
   const rows = page.locator("[data-testid=event-list] li", { hasText: /n\d crashed/ });
-  // The list is indexed in chunks.
-  await page
-    .getByTestId("event-count")
-    .filter({ hasNotText: /search/i })
-    .waitFor({ timeout: 600_000 });
-  let opened = 0;
-  for (const row of await rows.all()) {
-    await row.dispatchEvent("click");
+  for (let opened = 0; ; opened++) {
+    await click("open-events");
+    await page.getByTestId("event-filter").fill("crashed");
+    // The list is indexed in chunks.
+    await sleep(500);
+    await page
+      .getByTestId("event-count")
+      .filter({ hasNotText: /search/i })
+      .waitFor({ timeout: 600_000 });
+    if (opened === (await rows.count())) return opened;
+    await rows.nth(opened).dispatchEvent("click");
     await page.locator(".ring [data-status=crashed]").waitFor();
-    opened += await page
-      .locator(".ring [data-role=leader][data-status=up], .ring [data-role=follower][data-status=up]")
-      .first()
-      .isVisible();
+    const crashTime = await time();
+    await click("open-debugger");
+    await click("next-step");
+    await page.locator(".stepper [data-outcome]").first().waitFor();
+    if ((await time()) - crashTime > 5) return opened;
   }
-  return opened;
+}
+
+const leaderOf = (page) => page.locator(".ring [data-role=leader][data-status=up]").first().getAttribute("data-node");
+
+/** Writes until the page has evicted records three times. Returns the median of its unbroken history since the first. */
+async function measureHistory(page, write) {
+  const leader = await leaderOf(page);
+  const start = performance.now();
+  const samples = [];
+  let written = 0;
+  let previous = 0;
+  for (let evictions = 0; evictions < 3; ) {
+    const loading = load(() => write(leader), 2);
+    const text = await page.getByTestId("history").textContent();
+    const [, count, unit] = /(\d+) (s|min)\D*$/.exec(text);
+    const seconds = count * (unit === "s" ? 1 : 60);
+    // Until the idle time before the load is evicted, the history is too long.
+    if (seconds < previous && seconds < (performance.now() - start) / 1_000) evictions += 1;
+    if (evictions > 0) samples.push(seconds);
+    previous = seconds;
+    written += await loading;
+  }
+  const rate = Math.round(written / ((performance.now() - start) / 1_000));
+  return { seconds: samples.sort((a, b) => a - b)[samples.length >> 1], rate };
 }
 
 async function measure(page, protocol, write) {
-  const leader = () => page.locator(".ring [data-role=leader][data-status=up]").first().getAttribute("data-node");
+  const leader = () => leaderOf(page);
   const act = async (node, action) => {
     await page.locator(`.ring [data-node=${node}] .body`).dispatchEvent("click");
     if (action === "snapshot") await page.getByTestId("menu-more").dispatchEvent("click");
@@ -206,12 +236,15 @@ async function measure(page, protocol, write) {
     // The first crash has preceded the load.
     const opened = await openCrashes(page);
     report("crashes that open in the debugger", opened, opened > options.faults);
+    const finalMegabytes = await page.evaluate(() => Math.round(window.probe.memory.buffer.byteLength / 1e6));
+    report("memory afterwards", `${finalMegabytes} MB`, finalMegabytes <= MAX_MEMORY_MB);
   }
   report("sampling is stated", sampled, sampled);
   report("console messages", page.messages.join("; ") || "none", page.messages.length === 0);
 }
 
-for (const protocol of options.protocol) {
+/** Calls `run` with a page that shows a new cluster, and with a function that writes to it. */
+async function withCluster(binary, dist, protocol, run) {
   const dir = mkdtempSync(join(tmpdir(), "quorumscope-live-"));
   const words = [
     "cluster",
@@ -225,9 +258,9 @@ for (const protocol of options.protocol) {
     "--listen",
     "127.0.0.1:0",
     "--web-dir",
-    DIST,
+    dist,
   ];
-  const cluster = spawn(BINARY, words, { stdio: ["ignore", "pipe", "inherit"] });
+  const cluster = spawn(binary, words, { stdio: ["ignore", "pipe", "inherit"] });
   const exited = once(cluster, "exit");
   const link = await new Promise((resolve, reject) => {
     let output = "";
@@ -244,10 +277,24 @@ for (const protocol of options.protocol) {
     const page = await newTab(browser, { viewport: { width: 1440, height: 900 } });
     await page.addInitScript(observe);
     await page.goto(link);
-    await measure(page, protocol, writer(dir));
+    return await run(page, writer(dir));
   } finally {
     cluster.kill();
     await Promise.all([exited, browser?.close()]);
     rmSync(dir, { recursive: true });
+  }
+}
+
+for (const protocol of options.protocol) {
+  if (options.old) {
+    const old = await withCluster(options.old, options["old-page"], protocol, measureHistory);
+    const current = await withCluster(BINARY, DIST, protocol, measureHistory);
+    const format = ({ seconds, rate }) => `${seconds} s at ${rate} writes/s`;
+    const ratio = (current.seconds * current.rate) / (old.seconds * old.rate);
+    console.log(
+      `${protocol}  unbroken history: ${format(current)}; old ${format(old)}; ${ratio.toFixed(2)} times the writes`,
+    );
+  } else {
+    await withCluster(BINARY, DIST, protocol, (page, write) => measure(page, protocol, write));
   }
 }
