@@ -46,6 +46,7 @@ pub mod run_summary;
 #[cfg(test)]
 mod run_tests;
 pub mod search;
+pub mod slow_motion;
 pub mod snapshots;
 mod stall;
 #[cfg(test)]

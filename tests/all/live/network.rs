@@ -1,7 +1,7 @@
 //! Generated runs of real nodes whose links to the relay are slow, long and unreliable. The view must agree with what
 //! the nodes did.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,13 +9,15 @@ use std::time::Duration;
 use futures_util::StreamExt as _;
 use quorumscope_core::record::{Body, Record, Reporting};
 use quorumscope_core::rng::Rng;
-use quorumscope_core::types::NodeId;
+use quorumscope_core::types::{LogIndex, NodeId};
+use quorumscope_lab::protocols::ProtocolName;
 use quorumscope_lab::state::Liveness;
 use quorumscope_lab::trace;
 use quorumscope_node::testing::TestCluster;
-use quorumscope_node::{Context, ProtocolKind, Relay, StateMachine};
+use quorumscope_node::{Context, ProtocolKind, Rejection, Relay, StateMachine};
 use quorumscope_relay::{LIVE_PATH, PEER_PATH};
 use quorumscope_view::View;
+use quorumscope_view::slow_motion::{PeriodKind, SlowMotionDetector};
 use quorumscope_view::timeline::{MarkKind, Timeline};
 use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -30,8 +32,8 @@ use super::harness::{ROOM, TestConnection, TestRelay, Watcher, test_tokens};
 /// A run mostly waits, so several share the machine.
 const CONCURRENT_RUNS: usize = 10;
 
-/// Far beyond what the view needs to catch up on the worst link.
-const TIMEOUT: Duration = Duration::from_secs(120);
+/// Only detects a hang. The worst run takes 30 s, but a busy machine slows down both the nodes and the proxies.
+const TIMEOUT: Duration = Duration::from_secs(600);
 
 #[derive(Default, Serialize, Deserialize)]
 struct Register(u64);
@@ -121,6 +123,9 @@ struct Truth {
     restarted: BTreeSet<NodeId>,
     /// The nodes that have lost the relay, for whatever reason.
     disconnected: BTreeSet<NodeId>,
+    /// The longest time from the start of a write until all nodes had applied the next one, which bounds any request.
+    slowest_request: Duration,
+    written: Vec<LogIndex>,
 }
 
 fn is_complete(view: &View, node_count: usize, index: u64) -> bool {
@@ -173,6 +178,7 @@ async fn check_run(seed: u64) {
     let mut truth = Truth::default();
     let is_healthy = seed % 4 < 2;
     let mut last_index = index;
+    let mut previous_write = Instant::now();
     for step in 1..=60 {
         let victim = rng.below(node_count as u64 + 1) as usize;
         let victim_id = NodeId(victim as u32 + 1);
@@ -187,7 +193,14 @@ async fn check_run(seed: u64) {
             truth.restarted.insert(victim_id);
             truth.disconnected.insert(victim_id);
         }
+        let write = Instant::now();
         last_index = cluster.node(step % node_count).propose(step as u64).await.unwrap().index;
+        for node in 0..node_count {
+            // A restarted replica may need longer than one request's timeout.
+            while let Err(Rejection::NotApplied(_)) = cluster.node(node).wait_for_index(last_index).await {}
+        }
+        truth.written.push(last_index);
+        truth.slowest_request = truth.slowest_request.max(std::mem::replace(&mut previous_write, write).elapsed());
         sleep(Duration::from_millis(50)).await;
     }
     goal.send_replace(Some(last_index.0));
@@ -205,6 +218,28 @@ async fn check_run(seed: u64) {
         assert_eq!(marked(MarkKind::Fault), BTreeSet::new(), "{context}");
     }
     check_records(records.iter().filter(|record| record.at > start), &truth, &context);
+    // A request that a crash has lost is repeated later, which the other writes do not wait for.
+    if truth.restarted.is_empty() {
+        check_durations(&records, ProtocolName::named(protocol.name()).unwrap(), &truth, &context);
+    }
+}
+
+fn check_durations(records: &[Record], protocol: ProtocolName, truth: &Truth, context: &str) {
+    let timed_indexes = truth.written[0]..truth.written[truth.written.len() - 1];
+    let mut commit_indexes = BTreeMap::new();
+    let mut detector = SlowMotionDetector::default();
+    for record in records {
+        if let Body::Status(change) = &record.body {
+            commit_indexes.insert(record.node, change.status.commit);
+        }
+        let is_timed = commit_indexes.get(&record.node).is_some_and(|index| timed_indexes.contains(index));
+        if (is_timed || matches!(record.body, Body::Gap { .. }))
+            && let Some(period) = detector.observe(record, protocol)
+            && let (PeriodKind::Request(_), Some(duration)) = (&period.kind, period.duration)
+        {
+            assert!(Duration::from_micros(duration.0) <= truth.slowest_request, "{period:?}: {context}");
+        }
+    }
 }
 
 fn check_records<'a>(records: impl Iterator<Item = &'a Record>, truth: &Truth, context: &str) {

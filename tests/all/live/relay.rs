@@ -1,7 +1,7 @@
 //! Tests that the relay rejects bad input and handles clients that do not read.
 
 use futures_util::SinkExt as _;
-use quorumscope_core::record::{AnyHard, Body, Command, ConditionKind, NodeState, NodeStatus, Record};
+use quorumscope_core::record::{AnyHard, Body, Command, ConditionKind, Endpoint, NodeState, NodeStatus, Record};
 use quorumscope_core::rng::Rng;
 use quorumscope_core::types::{Incarnation, MonoTime, NodeId, RecordId, Term, Time};
 use quorumscope_core::wire::{
@@ -11,6 +11,8 @@ use quorumscope_core::{protocols::raft, types::ClientId};
 use quorumscope_view::View;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
+use tokio::sync::watch;
+use tokio::task::JoinSet;
 use tokio_tungstenite::tungstenite::client::IntoClientRequest as _;
 use tokio_tungstenite::tungstenite::{Error, Message};
 
@@ -263,6 +265,32 @@ async fn node_that_dies_during_a_restart_of_the_relay_becomes_unknown() {
     let new_relay = TestRelay::start_watching(Some(one_node())).await;
     viewer.reconnect(&new_relay.live_url()).await;
     viewer.wait_until("n1 is unknown", |view| view.unknown_nodes() == [N1]).await;
+}
+
+#[tokio::test]
+#[ignore = "runs nodes behind the relay"]
+async fn missing_connection_is_a_cut_link_only_between_running_nodes() {
+    let [n2, n3] = [NodeId(2), NodeId(3)];
+    let relay = TestRelay::start_watching(Some(ClusterInfo { nodes: vec![N1, n2, n3], ..one_node() })).await;
+    let (unconnected, n1_unconnected) = watch::channel(vec![n2, n3]);
+    let mut nodes = JoinSet::new();
+    for (id, unconnected) in [(N1, n1_unconnected), (n2, watch::channel(vec![n3]).1)] {
+        let mut node = TestConnection::join(&relay.peer_url(), Role::Node(id), &test_tokens().node).await;
+        nodes.spawn(async move {
+            while let Some(frame) = node.next_frame().await {
+                if let Frame::Probe { sent, .. } = frame {
+                    let unconnected = unconnected.borrow().clone();
+                    node.send(&Frame::ProbeReply { sent, at: sent, unconnected }).await;
+                }
+            }
+        });
+    }
+
+    let mut viewer = Watcher::observer(&relay).await;
+    viewer.wait_until("a link is cut", |view| !view.cut.is_empty()).await;
+    assert_eq!(Vec::from_iter(&viewer.view.cut), [&(Endpoint::Node(N1), Endpoint::Node(n2))]);
+    unconnected.send_replace(vec![n3]);
+    viewer.wait_until("the link works again", |view| view.cut.is_empty()).await;
 }
 
 fn one_node() -> ClusterInfo {

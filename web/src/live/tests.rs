@@ -10,10 +10,10 @@ use quorumscope_core::types::Time;
 use quorumscope_lab::scenario::Scenario;
 use quorumscope_lab::sim::Simulation;
 use quorumscope_lab::state::Liveness;
+use quorumscope_view::slow_motion::SlowMotionDetector;
 use quorumscope_view::view_model::{self, MessageKind};
 
 use super::model::gaps::gap_record;
-use super::model::slow_motion::SlowMotionDetector;
 use super::model::{Pacing, PeriodKind, SlowMotionPeriod, history, pacer};
 use crate::model::cursor::to_record_time;
 use crate::model::faults::{Fault, Outage};

@@ -1,6 +1,6 @@
 //! The parts of the Laboratory that concern a live cluster: pacing, suggestions, a class's view, and lost records.
 //!
-//! Real nodes elect a leader within one frame. `slow_motion` finds such periods in the stream, `pacer` decides which of
+//! Real nodes elect a leader within one frame. The view's `slow_motion` finds such periods in the stream, `pacer` decides which of
 //! them to replay, and `time_map` spreads a replay over its messages. Only the cursor is slowed, never a node.
 
 use quorumscope_core::record::{Command, Names, Record};
@@ -25,12 +25,11 @@ pub mod gaps;
 pub(crate) mod history;
 mod leave_behind;
 pub(crate) mod pacer;
-pub(super) mod slow_motion;
 mod time_map;
 
 use leave_behind::{ClusterState, LeaveBehind};
 pub use pacer::Pacing;
-pub use slow_motion::{PeriodKind, SlowMotionPeriod};
+pub use quorumscope_view::slow_motion::{PeriodKind, SlowMotionPeriod};
 
 /// How far the cursor may run ahead of the last record: just over the slowest heartbeat interval.
 const MAX_EXTRAPOLATION: Micros = Micros(3_000_000.0);
@@ -46,7 +45,7 @@ const MIN_CLASS_SPEED: f64 = 0.25;
 pub(crate) struct LiveState {
     connection: Connection,
     history: history::History,
-    detector: slow_motion::SlowMotionDetector,
+    detector: quorumscope_view::slow_motion::SlowMotionDetector,
     pacer: pacer::Pacer,
     demo_client: demo_client::DemoClient,
     /// The progress of *Leave a server behind*, until the view shows the restart.

@@ -9,8 +9,8 @@ use std::collections::VecDeque;
 use quorumscope_view::timeline::Timeline;
 
 use super::demo_client;
-use super::slow_motion::{PeriodKind, SlowMotionPeriod};
 use super::time_map::TimeMap;
+use super::{PeriodKind, SlowMotionPeriod};
 use crate::model::cursor::to_record_time;
 use crate::scene::motion::Micros;
 

@@ -10,7 +10,7 @@ use quorumscope_core::types::{RecordId, Time};
 use quorumscope_view::timeline::Timeline;
 use quorumscope_view::view_model::{self, MessageKind};
 
-use super::slow_motion::PeriodKind;
+use super::PeriodKind;
 use crate::scene::motion::Micros;
 
 /// The maximum number of records to examine, so that a map takes less than a frame to build.

@@ -1,11 +1,10 @@
 //! Finds the periods of a live stream to show in slow motion: leader changes, snapshot transfers and client requests.
 //!
 //! This module only times the playback. It reads ahead of the cursor and reports a period once that has succeeded, so
-//! the real duration is known before the period is shown. The captions and the list of episodes come from the narrator
-//! (`presentation::narration`), as on every other screen.
+//! the real duration is known before the period is shown. The captions and the list of episodes come from the narrator,
+//! as on every other screen.
 //!
-//! The stream's times mix the clocks of several machines, so a duration comes from one node's monotonic clock. Read
-//! `pacer` next.
+//! The stream's times mix the clocks of several machines, so a duration comes from one node's monotonic clock.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -18,8 +17,9 @@ use quorumscope_core::protocol::Outcome;
 use quorumscope_core::record::{Body, ClientOperation, NodeStatus, Record, Reporting, Role, Verdict};
 use quorumscope_core::types::{ClientId, LogIndex, MonoTime, NodeId, RecordId, RequestNumber, Term, Time, TimeDelta};
 use quorumscope_lab::protocols::ProtocolName;
-use quorumscope_view::ProtocolExt as _;
-use quorumscope_view::milestone::Milestone;
+
+use crate::ProtocolExt as _;
+use crate::milestone::Milestone;
 
 /// The maximum number of tracked requests, and of tracked chunks. The oldest one is forgotten first.
 const MAX_TRACKED: usize = 1_024;
@@ -97,7 +97,7 @@ struct Transfer {
 
 /// Tracks the periods that have started and not ended, to find the bounds of each replay.
 #[derive(Default)]
-pub(crate) struct SlowMotionDetector {
+pub struct SlowMotionDetector {
     /// The highest term in which a node has followed a leader.
     term: Option<Term>,
     /// The time since which each node has wanted a new leader.
@@ -117,12 +117,13 @@ pub(crate) struct SlowMotionDetector {
 
 impl SlowMotionDetector {
     /// Whether a client that publishes records is waiting for a result.
-    pub(super) fn has_waiting_client(&self, now: Time) -> bool {
+    #[must_use]
+    pub fn has_waiting_client(&self, now: Time) -> bool {
         self.last_attempt.is_some_and(|at| now < at + CLIENT_TIMEOUT)
     }
 
     /// Returns the period that `record` ends, if any.
-    pub(crate) fn observe(&mut self, record: &Record, protocol: ProtocolName) -> Option<SlowMotionPeriod> {
+    pub fn observe(&mut self, record: &Record, protocol: ProtocolName) -> Option<SlowMotionPeriod> {
         if matches!(record.body, Body::Gap { .. }) {
             // The ends may be among the missing records.
             *self = Self::default();
