@@ -26,6 +26,8 @@ pub enum Importance {
     Routine,
     /// A key event is close to the segment.
     Context,
+    /// A fault ends in the segment, and none begins.
+    Recovery,
     /// The segment has a key event.
     KeyEvent,
 }
@@ -73,14 +75,14 @@ impl Segments {
             let importance = if follows_key_event { Importance::Context } else { Importance::Routine };
             self.list.push(Segment { id: record.id, end: record.at, record_count: 0, importance });
         }
-        let is_key_event = self.is_key_event(record);
+        let importance = self.importance_of(record);
         let Some(current) = self.list.last_mut() else { return };
         current.end = record.at;
         current.record_count += 1;
-        if !is_key_event {
+        if importance == Importance::Routine {
             return;
         }
-        current.importance = Importance::KeyEvent;
+        current.importance = current.importance.max(importance);
         self.last_key_event = Some(record.at);
         for earlier in self.list.iter_mut().rev().take_while(|segment| record.at - segment.end <= CONTEXT_BEFORE) {
             earlier.importance = earlier.importance.max(Importance::Context);
@@ -90,7 +92,7 @@ impl Segments {
     /// The index of the segment to evict when memory is short, or `None` if only the newest are left.
     ///
     /// This is the oldest routine segment, unless the incidents before it have more than half of all records. These
-    /// then lose their context, and finally the oldest of them goes.
+    /// then lose their context, next their recoveries, and finally the oldest of them goes.
     #[must_use]
     pub fn next_to_evict(&self) -> Option<usize> {
         let evictable = self.list.get(..self.list.len().checked_sub(PROTECTED_SEGMENTS)?)?;
@@ -100,8 +102,7 @@ impl Segments {
         if first_routine.is_some() && count(incidents) <= count(&self.list) / 2 {
             return first_routine;
         }
-        let first_context = incidents.iter().position(|segment| segment.importance == Importance::Context);
-        if incidents.is_empty() { None } else { first_context.or(Some(0)) }
+        (0..incidents.len()).min_by_key(|index| incidents[*index].importance)
     }
 
     /// Forgets the segment at `index`, and returns it.
@@ -114,27 +115,32 @@ impl Segments {
         self.list.retain(is_kept);
     }
 
-    fn is_key_event(&mut self, record: &Record) -> bool {
+    fn importance_of(&mut self, record: &Record) -> Importance {
         match &record.body {
-            _ if record.is_restatement() => false,
+            _ if record.is_restatement() => Importance::Routine,
             Body::Status(change) => self.update_standing(record.node, &change.status, None),
             Body::NodeState(state) => self.update_standing(record.node, &state.status, Some(state.incarnation)),
+            Body::LinksCut { cut } if cut.is_empty() => Importance::Recovery,
+            Body::Resumed | Body::Started { .. } => Importance::Recovery,
             Body::LinksCut { .. }
             | Body::Paused
-            | Body::Resumed
             | Body::Crashed { .. }
             | Body::Halted { .. }
-            | Body::Started { .. }
             | Body::ConditionChanged { .. }
             | Body::Violated { .. }
-            | Body::Reporting(Reporting::Disconnected) => true,
-            _ => false,
+            | Body::Reporting(Reporting::Disconnected) => Importance::KeyEvent,
+            _ => Importance::Routine,
         }
     }
 
-    /// Returns whether the node has restarted, or has changed its term or its leadership.
-    fn update_standing(&mut self, node: Option<NodeId>, status: &NodeStatus, incarnation: Option<Incarnation>) -> bool {
-        let Some(node) = node else { return false };
+    /// A restart is a recovery, and a change of the node's term or leadership is a key event.
+    fn update_standing(
+        &mut self,
+        node: Option<NodeId>,
+        status: &NodeStatus,
+        incarnation: Option<Incarnation>,
+    ) -> Importance {
+        let Some(node) = node else { return Importance::Routine };
         // Tabs come and go.
         if self.standings.len() > MAX_MEMBERS {
             self.standings.clear();
@@ -143,11 +149,12 @@ impl Segments {
         let has_restarted =
             incarnation.is_some_and(|new| standing.incarnation.replace(new).is_some_and(|old| old != new));
         // HotStuff changes its view and its leader with every block.
-        if matches!(status.detail.as_deref(), Some(Detail::HotStuff(_))) {
-            return has_restarted;
-        }
+        let is_hotstuff = matches!(status.detail.as_deref(), Some(Detail::HotStuff(_)));
         let leadership = (status.term, status.role == Role::Leader);
-        standing.leadership.replace(leadership).is_some_and(|old| old != leadership) || has_restarted
+        if standing.leadership.replace(leadership).is_some_and(|old| old != leadership) && !is_hotstuff {
+            return Importance::KeyEvent;
+        }
+        if has_restarted { Importance::Recovery } else { Importance::Routine }
     }
 }
 
@@ -202,6 +209,17 @@ mod tests {
     fn incidents_leave_half_of_the_records_to_the_present() {
         let order = eviction_order(segments_with_crashes(9, &[2_500, 6_500, 9_500]));
         assert_eq!(order[..4], [0, 2, 5, 6]);
+    }
+
+    #[test]
+    fn old_fault_outlasts_a_newer_recovery() {
+        let mut segments = Segments::default();
+        let bodies = [Body::Paused, Body::Resumed, Body::Paused, Body::Resumed, Body::Ended, Body::Ended];
+        for (millis, body) in (0..).step_by(2_000).zip(bodies) {
+            observe(&mut segments, millis, Body::SegmentBegan { unix_us: 0 });
+            observe(&mut segments, millis, body);
+        }
+        assert_eq!(eviction_order(segments), [1, 3, 0, 2]);
     }
 
     #[test]

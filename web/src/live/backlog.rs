@@ -39,6 +39,8 @@ pub(super) struct Backlog {
     /// The records that fill gaps, with the ID of each gap and whether it is complete.
     fills: Vec<(RecordId, Vec<Record>, bool)>,
     wire_bytes: usize,
+    /// The size of the heap without these records, which take ten times the memory until the timeline compresses them.
+    heap_bytes: usize,
     /// The smallest difference so far between the page's clock and the stream's, in milliseconds.
     min_offset_ms: Option<f64>,
     /// How much later than that the latest batch has arrived, in milliseconds.
@@ -82,6 +84,13 @@ impl Backlog {
         }
     }
 
+    /// Notes the size of the heap before a batch is decoded.
+    pub(super) fn note_heap(&mut self, heap_bytes: usize) {
+        if self.wire_bytes == 0 {
+            self.heap_bytes = heap_bytes;
+        }
+    }
+
     /// Notes that all records of `gap` have arrived.
     pub(super) fn complete(&mut self, gap: RecordId) {
         match self.fills.last_mut() {
@@ -97,8 +106,8 @@ impl Backlog {
     }
 
     /// Empties the backlog. The present comes first, because it has the gaps.
-    pub(super) fn take(&mut self, known_until: Time, heap_bytes: usize) -> Vec<Response> {
-        let sizes = DeliverySizes { wire_bytes: core::mem::take(&mut self.wire_bytes), heap_bytes };
+    pub(super) fn take(&mut self, known_until: Time) -> Vec<Response> {
+        let sizes = DeliverySizes { wire_bytes: core::mem::take(&mut self.wire_bytes), heap_bytes: self.heap_bytes };
         let mut responses = Vec::new();
         if !self.records.is_empty() {
             responses.push(Response::Streamed { records: core::mem::take(&mut self.records), known_until, sizes });
@@ -132,11 +141,14 @@ mod tests {
             };
             backlog.push(None, vec![record], 10, at, now_ms)
         };
+        backlog.note_heap(1_000);
         assert_eq!(push(&mut backlog, 60, 0.0), Delivery::After(MERGE_MS));
         assert_eq!(push(&mut backlog, 60, 1.0), Delivery::Scheduled);
-        backlog.take(Time(0), 0);
+        backlog.note_heap(9_000_000);
+        let responses = backlog.take(Time(0));
+        assert!(matches!(&responses[..], [Response::Streamed { sizes, .. }] if sizes.heap_bytes == 1_000));
         let deliveries = [61, 62, 63].map(|seconds| push(&mut backlog, seconds, 3_000.0));
         assert_eq!(deliveries, [Delivery::After(2_000), Delivery::Scheduled, Delivery::Now]);
-        assert!(matches!(&backlog.take(Time(0), 0)[..], [Response::Streamed { records, .. }] if records.len() == 3));
+        assert!(matches!(&backlog.take(Time(0))[..], [Response::Streamed { records, .. }] if records.len() == 3));
     }
 }

@@ -344,6 +344,7 @@ impl Session {
     }
 
     fn on_piece(&mut self, weak: &WeakSession, piece: &BlockPiece) -> Result<(), WireError> {
+        self.backlog.note_heap(crate::heap::allocated_bytes());
         let mut records = self.reader.read(piece)?;
         for record in &mut records {
             record.at = Time(record.at.0.saturating_add_signed(self.epoch_shift));
@@ -368,7 +369,7 @@ impl Session {
     }
 
     fn deliver(&mut self, _: &WeakSession) {
-        self.responses.extend(self.backlog.take(self.known_until, crate::heap::allocated_bytes()));
+        self.responses.extend(self.backlog.take(self.known_until));
     }
 }
 

@@ -209,7 +209,17 @@ impl Cursor {
 
     /// Appends records without moving the cursor.
     pub fn push(&mut self, records: Vec<Record>, known_until: Time) {
-        self.push_with(known_until, |timeline, observe| timeline.push_observed(records, observe));
+        self.push_observed(records, known_until, &mut |_, _, _| {});
+    }
+
+    /// Like [`Self::push`], and calls `also_observe` for each record.
+    pub(crate) fn push_observed(&mut self, records: Vec<Record>, known_until: Time, also_observe: &mut Observer<'_>) {
+        self.push_with(known_until, |timeline, observe| {
+            timeline.push_observed(records, &mut |position, record, view| {
+                observe(position, record, view);
+                also_observe(position, record, view);
+            });
+        });
     }
 
     /// Like [`Self::push`], for records in the wire format.

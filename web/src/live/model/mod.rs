@@ -164,14 +164,12 @@ impl Laboratory {
         let cursor = &mut self.player.run_mut().cursor;
         let live = &mut self.live;
         live.history.clock.adjust_times(&mut records);
-        let record_count = records.len() as u64;
-        cursor.push(records, known_until.max(live.history.clock.latest_time()));
-
-        let timeline = &cursor.timeline;
-        let protocol = timeline.protocol();
-        let new_positions = timeline.len().saturating_sub(record_count)..timeline.len();
-        for record in new_positions.filter_map(|position| timeline.record(position)) {
-            let Some(period) = live.detector.observe(&record, protocol) else { continue };
+        // Reading the records from the timeline would decode them again, and so add to the heap that is being limited.
+        let mut periods = Vec::new();
+        cursor.push_observed(records, known_until.max(live.history.clock.latest_time()), &mut |_, record, view| {
+            periods.extend(live.detector.observe(record, view.protocol_name()));
+        });
+        for period in periods {
             // If leaders rotate, a server that is left behind misses its turn again and again.
             let is_missed_turn = live.leave_behind.is_some() && period.kind == PeriodKind::LeaderChange(None);
             if is_paced && !is_missed_turn {
