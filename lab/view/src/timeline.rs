@@ -262,7 +262,7 @@ impl Timeline {
     }
 
     /// Like [`Self::push`], and calls `observe` for each record.
-    pub fn push_observed(&mut self, records: Vec<Record>, observe: &mut Observer<'_>) {
+    pub fn push_observed(&mut self, records: impl IntoIterator<Item = Record>, observe: &mut Observer<'_>) {
         for record in records {
             observe(self.dropped + self.len(), &record, &self.end_view);
             self.add_record(record, None);

@@ -139,7 +139,7 @@ fn breakpoint_waits_for_live_records() {
 
     let mut live = Model::new(Capabilities::LIVE, Pace::Smooth);
     live.update(Action::Response(Response::Streamed {
-        records: earlier_records,
+        records: earlier_records.into(),
         known_until: current_step(&page).at,
         sizes: Default::default(),
     }));
@@ -150,7 +150,7 @@ fn breakpoint_waits_for_live_records() {
     assert!(live.player().playback.following);
 
     live.update(Action::Response(Response::Streamed {
-        records: later_records,
+        records: later_records.into(),
         known_until: Time(1_000_000),
         sizes: Default::default(),
     }));

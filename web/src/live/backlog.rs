@@ -6,7 +6,7 @@
 use quorumscope_core::record::Record;
 use quorumscope_core::types::{RecordId, Time};
 
-use crate::source::{DeliverySizes, Response};
+use crate::source::{DeliverySizes, Response, StreamedRecords};
 
 /// A batch that arrives later than this is held back, in milliseconds.
 const MAX_LAG_MS: f64 = 500.0;
@@ -35,9 +35,11 @@ pub(super) enum Delivery {
 
 #[derive(Default)]
 pub(super) struct Backlog {
-    records: Vec<Record>,
+    /// The records of the present.
+    records: StreamedRecords,
     /// The records that fill gaps, with the ID of each gap and whether it is complete.
-    fills: Vec<(RecordId, Vec<Record>, bool)>,
+    fills: Vec<(RecordId, StreamedRecords, bool)>,
+    record_count: usize,
     wire_bytes: usize,
     /// The size of the heap without these records, which take ten times the memory until the timeline compresses them.
     heap_bytes: usize,
@@ -65,16 +67,16 @@ impl Backlog {
         self.lag_ms = offset_ms - min_offset_ms;
 
         let is_first = self.wire_bytes == 0;
+        self.record_count += records.len();
         match (gap, self.fills.last_mut()) {
             (None, _) => self.records.extend(records),
             (Some(gap), Some((last_gap, earlier, _))) if *last_gap == gap => earlier.extend(records),
-            (Some(gap), _) => self.fills.push((gap, records, false)),
+            (Some(gap), _) => self.fills.push((gap, records.into(), false)),
         }
         self.wire_bytes += wire_bytes;
 
         let is_late = self.lag_ms > MAX_LAG_MS;
-        let record_count = self.records.len() + self.fills.iter().map(|(_, records, _)| records.len()).sum::<usize>();
-        if (was_late && !is_late) || record_count >= MAX_RECORDS || self.wire_bytes >= MAX_BYTES {
+        if (was_late && !is_late) || self.record_count >= MAX_RECORDS || self.wire_bytes >= MAX_BYTES {
             Delivery::Now
         } else if is_first {
             let delay_ms = if is_late { self.lag_ms.min(MAX_HOLD_MS) as i32 } else { MERGE_MS };
@@ -95,7 +97,7 @@ impl Backlog {
     pub(super) fn complete(&mut self, gap: RecordId) {
         match self.fills.last_mut() {
             Some((last_gap, _, is_complete)) if *last_gap == gap => *is_complete = true,
-            Some(_) | None => self.fills.push((gap, Vec::new(), true)),
+            Some(_) | None => self.fills.push((gap, StreamedRecords::default(), true)),
         }
     }
 
@@ -107,9 +109,10 @@ impl Backlog {
 
     /// Empties the backlog. The present comes first, because it has the gaps.
     pub(super) fn take(&mut self, known_until: Time) -> Vec<Response> {
+        self.record_count = 0;
         let sizes = DeliverySizes { wire_bytes: core::mem::take(&mut self.wire_bytes), heap_bytes: self.heap_bytes };
         let mut responses = Vec::new();
-        if !self.records.is_empty() {
+        if !self.records.0.is_empty() {
             responses.push(Response::Streamed { records: core::mem::take(&mut self.records), known_until, sizes });
         }
         let fills = self.fills.drain(..);
@@ -149,6 +152,6 @@ mod tests {
         assert!(matches!(&responses[..], [Response::Streamed { sizes, .. }] if sizes.heap_bytes == 1_000));
         let deliveries = [61, 62, 63].map(|seconds| push(&mut backlog, seconds, 3_000.0));
         assert_eq!(deliveries, [Delivery::After(2_000), Delivery::Scheduled, Delivery::Now]);
-        assert!(matches!(&backlog.take(Time(0))[..], [Response::Streamed { records, .. }] if records.len() == 3));
+        assert!(matches!(&backlog.take(Time(0))[..], [Response::Streamed { records, .. }] if records.0.len() == 3));
     }
 }

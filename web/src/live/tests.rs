@@ -129,7 +129,11 @@ impl LiveFixture {
             !matches!(record.body, Body::Decided { .. })
         });
         if let Some(known_until) = records.last().map(|record| record.at) {
-            self.dispatch(Action::Response(Response::Streamed { records, known_until, sizes: Default::default() }));
+            self.dispatch(Action::Response(Response::Streamed {
+                records: records.into(),
+                known_until,
+                sizes: Default::default(),
+            }));
         }
     }
 
@@ -507,7 +511,11 @@ fn writes_can_be_switched_while_tabs_come_and_go() {
     let header = Arc::unwrap_or_clone(live.model.run().cursor.timeline.record(0).expect("the header"));
     let roster = Roster { tabs: vec![(tab, String::new())], clients: Vec::new() };
     let records = vec![Record { at: live.now, body: Body::Roster(roster), ..header }];
-    live.dispatch(Action::Response(Response::Streamed { records, known_until: live.now, sizes: Default::default() }));
+    live.dispatch(Action::Response(Response::Streamed {
+        records: records.into(),
+        known_until: live.now,
+        sizes: Default::default(),
+    }));
     expect_writes(&mut live, false);
 
     // The host reports a closed tab as crashed, and keeps it in the roster.
@@ -587,7 +595,11 @@ fn simultaneous_records_still_show_messages() {
             *arrives = None;
         }
     }
-    live.dispatch(Action::Response(Response::Streamed { records, known_until: live.now, sizes: Default::default() }));
+    live.dispatch(Action::Response(Response::Streamed {
+        records: records.into(),
+        known_until: live.now,
+        sizes: Default::default(),
+    }));
     live.play_ms(5_000);
     let replay = live.expect_readable(|kind| matches!(kind, PeriodKind::Request(_)));
     assert!(replay.messages.contains(&MessageKind::Prepare), "{replay:?}");
@@ -617,7 +629,7 @@ fn full_heap_evicts_old_records() {
         let records = vec![Record { at: live.now, ..record.clone() }; 100];
         let heap_bytes = live.model.run().cursor.timeline.len() as usize * RECORD_BYTES;
         let sizes = DeliverySizes { wire_bytes: history::GRACE_WIRE_BYTES, heap_bytes };
-        live.dispatch(Action::Response(Response::Streamed { records, known_until: live.now, sizes }));
+        live.dispatch(Action::Response(Response::Streamed { records: records.into(), known_until: live.now, sizes }));
         live.play_ms(FRAME_MS);
         let cursor = &live.model.run().cursor;
         assert_eq!(cursor.position, cursor.timeline.position_at(to_record_time(cursor.time)));
@@ -664,7 +676,7 @@ fn segmented_stream(protocol: &str, segment_count: u64) -> Vec<Vec<Record>> {
 
 fn stream(model: &mut Model, records: Vec<Record>, sizes: DeliverySizes) {
     let known_until = records.last().unwrap().at;
-    model.update(Action::Response(Response::Streamed { records, known_until, sizes }));
+    model.update(Action::Response(Response::Streamed { records: records.into(), known_until, sizes }));
 }
 
 /// The episodes up to `seconds`.
@@ -729,7 +741,11 @@ fn history_arrives_after_the_present_and_fills_its_gap() {
     for (number, records) in segments[..5].iter().enumerate() {
         assert!(!episodes_of(&model, 18).iter().any(|text| text.contains("crashed")));
         let records = records[usize::from(number == 0)..].to_vec();
-        model.update(Action::Response(Response::Backfilled { gap: gap.id, records, is_complete: number == 4 }));
+        model.update(Action::Response(Response::Backfilled {
+            gap: gap.id,
+            records: records.into(),
+            is_complete: number == 4,
+        }));
     }
 
     let ids = |model: &Model| Vec::from_iter(model.run().cursor.records().into_iter().map(|record| record.id));

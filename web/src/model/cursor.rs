@@ -27,6 +27,7 @@ use crate::inspector::model::{Insight, WrittenEntries};
 use crate::live::model::gaps::Gaps;
 use crate::scene::motion::{Loss, Micros};
 use crate::shared::Shared;
+use crate::source::StreamedRecords;
 use crate::traces::restatement::restate;
 
 /// The timeline with a cursor on it.
@@ -209,13 +210,18 @@ impl Cursor {
 
     /// Appends records without moving the cursor.
     pub fn push(&mut self, records: Vec<Record>, known_until: Time) {
-        self.push_observed(records, known_until, &mut |_, _, _| {});
+        self.push_with(known_until, |timeline, observe| timeline.push_observed(records, observe));
     }
 
     /// Like [`Self::push`], and calls `also_observe` for each record.
-    pub(crate) fn push_observed(&mut self, records: Vec<Record>, known_until: Time, also_observe: &mut Observer<'_>) {
+    pub(crate) fn push_observed(
+        &mut self,
+        records: StreamedRecords,
+        known_until: Time,
+        also_observe: &mut Observer<'_>,
+    ) {
         self.push_with(known_until, |timeline, observe| {
-            timeline.push_observed(records, &mut |position, record, view| {
+            timeline.push_observed(records.into_records(), &mut |position, record, view| {
                 observe(position, record, view);
                 also_observe(position, record, view);
             });

@@ -309,7 +309,7 @@ fn live_model() -> Model {
     };
     let records = vec![record(1, 50_000_000), record(2, 52_000_000)];
     model.update(Action::Response(Response::Streamed {
-        records,
+        records: records.into(),
         known_until: Time(53_000_000),
         sizes: Default::default(),
     }));

@@ -124,7 +124,7 @@ pub enum Response {
     /// More records of a live cluster.
     Streamed {
         /// The new records, in order.
-        records: Vec<Record>,
+        records: StreamedRecords,
         /// Every record up to this time is known now.
         known_until: Time,
         /// The size of these records, and of the page's heap.
@@ -135,7 +135,7 @@ pub enum Response {
         /// The ID of the `Gap` record.
         gap: RecordId,
         /// The next records, in order.
-        records: Vec<Record>,
+        records: StreamedRecords,
         /// Whether these are the last.
         is_complete: bool,
     },
@@ -163,12 +163,36 @@ impl Default for Connection {
     }
 }
 
+/// Records of a live cluster on their way to the timeline.
+///
+/// Each has its own allocation. Thousands in one would not fit into the holes that evictions leave in the heap, so the
+/// WebAssembly memory would keep growing.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[expect(clippy::vec_box, reason = "see above")]
+pub struct StreamedRecords(pub(crate) Vec<Box<Record>>);
+
+impl StreamedRecords {
+    pub(crate) fn extend(&mut self, records: Vec<Record>) {
+        self.0.extend(records.into_iter().map(Box::new));
+    }
+
+    pub(crate) fn into_records(self) -> impl Iterator<Item = Record> {
+        self.0.into_iter().map(|record| *record)
+    }
+}
+
+impl From<Vec<Record>> for StreamedRecords {
+    fn from(records: Vec<Record>) -> Self {
+        Self(records.into_iter().map(Box::new).collect())
+    }
+}
+
 /// The sizes from which Live decides when to drop old records.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct DeliverySizes {
     /// The bytes of the new records, as sent on the wire.
     pub wire_bytes: usize,
-    /// The bytes that the page has allocated, including the new records.
+    /// The bytes that the page had allocated before it decoded the new records.
     pub heap_bytes: usize,
 }
 

@@ -143,8 +143,8 @@ impl Narrator {
 
 /// The observations and the view at one position.
 pub(super) struct Moment<'a> {
-    episodes: &'a [Observation],
-    writes: &'a [Observation],
+    episodes: &'a [Box<Observation>],
+    writes: &'a [Box<Observation>],
     view: &'a View,
     read_until: Time,
     conditions: Conditions,
@@ -192,7 +192,7 @@ impl<'a> Moment<'a> {
 
     /// The latest step of any episode, unless a more important episode is not over. A fault ends all earlier ones.
     fn main_episode(&self) -> Option<&'a Observation> {
-        let mut main = self.episodes.last()?;
+        let mut main: &Observation = self.episodes.last()?;
         let mut seen_topics = Vec::new();
         for step in newest_first(self.episodes) {
             let topic = step.kind.topic();

@@ -58,11 +58,12 @@ pub struct Episode {
 
 /// The observations of a run. A position counts all records of the run, including those that are forgotten.
 #[derive(Clone, Debug, Default)]
+#[expect(clippy::vec_box, reason = "one allocation of 10 MB would enlarge a fragmented WebAssembly memory for good")]
 pub struct Narrator {
     /// The phases of the followed writes, in order.
-    writes: Vec<Observation>,
+    writes: Vec<Box<Observation>>,
     /// All other observations, in order.
-    episodes: Vec<Observation>,
+    episodes: Vec<Box<Observation>>,
     /// The latest votes of honest replicas for batches, oldest first.
     votes: Vec<(NodeId, Slot)>,
     /// The latest command that fired a timer.
@@ -201,11 +202,11 @@ impl Narrator {
         // A broadcast has one record for each recipient.
         let is_repetition =
             |latest: &Observation| latest.kind == observation.kind && latest.request == observation.request;
-        if self.writes.last().is_some_and(is_repetition) {
+        if self.writes.last().is_some_and(|latest| is_repetition(latest)) {
             return;
         }
         if observation.kind == Kind::Retried || !self.is_following_write() {
-            self.writes.push(observation);
+            self.writes.push(Box::new(observation));
         }
     }
 
@@ -254,7 +255,7 @@ impl Narrator {
         if observation.label.is_none() {
             observation.label = values::request_label(view, observation.slot);
         }
-        self.writes.push(observation);
+        self.writes.push(Box::new(observation));
     }
 
     /// Whether the narrator turns from the slot of `followed` to that of `observation`.
@@ -299,7 +300,7 @@ impl Narrator {
                 add_node(&mut lie.others, *node);
             }
         }
-        self.episodes.push(lie);
+        self.episodes.push(Box::new(lie));
     }
 
     /// Notices if a batch that has a rival gets a quorum.
@@ -317,7 +318,7 @@ impl Narrator {
             outcome.kind = Kind::BothRivalsPrepared;
             outcome.nodes = prepared.others.iter().copied().filter(|voter| first.others.contains(voter)).collect();
         }
-        self.episodes.push(outcome);
+        self.episodes.push(Box::new(outcome));
     }
 
     /// The latest observation of this kind about any batch in the position of `slot`.
@@ -370,7 +371,7 @@ impl Narrator {
         if kind.topic() == Topic::Reconfiguration {
             self.votes.clear();
         }
-        self.episodes.push(observation);
+        self.episodes.push(Box::new(observation));
     }
 
     /// Handles the checkpoint that a replica is fetching. If it is a newer one, the transfer's episode names it instead.
@@ -384,7 +385,7 @@ impl Narrator {
             observation.peer = transfer.peer;
             observation.continue_from(transfer);
         }
-        self.episodes.push(observation);
+        self.episodes.push(Box::new(observation));
     }
 
     /// Handles a fault or a violation. One command may have a record for each node or link that it affects.
@@ -399,7 +400,7 @@ impl Narrator {
                 observation.continue_from(latest);
             }
         }
-        self.episodes.push(observation);
+        self.episodes.push(Box::new(observation));
     }
 
     fn election_of(&self, term: Term) -> Option<&Observation> {
@@ -415,16 +416,16 @@ impl Narrator {
 }
 
 /// The observations of the records before `position`.
-fn before(observations: &[Observation], position: u64) -> &[Observation] {
+fn before(observations: &[Box<Observation>], position: u64) -> &[Box<Observation>] {
     &observations[..observations.partition_point(|observation| observation.position < position)]
 }
 
-fn newest_first(observations: &[Observation]) -> impl Iterator<Item = &Observation> {
-    observations.iter().rev().take(SEARCH_DEPTH)
+fn newest_first(observations: &[Box<Observation>]) -> impl Iterator<Item = &Observation> {
+    observations.iter().rev().take(SEARCH_DEPTH).map(Box::as_ref)
 }
 
 /// The latest step of a snapshot transfer to `receiver` since its last restart.
-fn latest_transfer_step(episodes: &[Observation], receiver: NodeId) -> Option<&Observation> {
+fn latest_transfer_step(episodes: &[Box<Observation>], receiver: NodeId) -> Option<&Observation> {
     for step in newest_first(episodes) {
         if step.restarts(receiver) {
             return None;

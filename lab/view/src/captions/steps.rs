@@ -35,7 +35,7 @@ impl Narrator {
     /// A step can have the same sentence as the one before it, because a more important episode goes on.
     #[must_use]
     pub fn next_step(&self, position: u64) -> Option<u64> {
-        let first_in = |observations: &[Observation]| {
+        let first_in = |observations: &[Box<Observation>]| {
             let mut indexes = before(observations, position).len()..observations.len();
             indexes.find_map(|index| self.step_ended_by(observations, index))
         };
@@ -45,7 +45,7 @@ impl Narrator {
     /// The position of the last record before `position` whose event ends a step.
     #[must_use]
     pub fn previous_step(&self, position: u64) -> Option<u64> {
-        let last_in = |observations: &[Observation]| {
+        let last_in = |observations: &[Box<Observation>]| {
             let mut indexes = (0..before(observations, position).len()).rev();
             indexes.find_map(|index| self.step_ended_by(observations, index))
         };
@@ -62,7 +62,7 @@ impl Narrator {
     }
 
     /// The position of `observations[index]`, if it ends a step.
-    fn step_ended_by(&self, observations: &[Observation], index: usize) -> Option<u64> {
+    fn step_ended_by(&self, observations: &[Box<Observation>], index: usize) -> Option<u64> {
         let (earlier, later) = observations.split_at_checked(index + 1)?;
         let observation = earlier.last()?;
         let latest_beginning = newest_first(earlier).find(|other| other.begins_step());

@@ -350,7 +350,7 @@ fn check_marks(narrated: &mut NarratedRun, coverage: &mut Coverage) {
         let is_listed = episodes.iter().any(|episode| topics.contains(&episode.topic));
         // Only the first violation of a property is listed.
         let is_first = |step: &Observation| step.kind == Kind::Violated && step.at == mark.at;
-        let is_repetition = mark.kind == MarkKind::Violation && !steps.iter().any(is_first);
+        let is_repetition = mark.kind == MarkKind::Violation && !steps.iter().any(|observation| is_first(observation));
         assert!(has_step && (is_listed || is_repetition), "{}: {mark:?} is not among {episodes:?}", view.name);
 
         // A failed view of a rotating leader is listed, but does not displace a transfer.

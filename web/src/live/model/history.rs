@@ -12,7 +12,7 @@ use quorumscope_view::timeline::MAX_RECORDS;
 use super::gaps::gap_record;
 use crate::model::Laboratory;
 use crate::model::cursor::{Cursor, CursorLocation, to_record_time};
-use crate::source::DeliverySizes;
+use crate::source::{DeliverySizes, StreamedRecords};
 
 /// The maximum growth of the page's heap since the stream began. It includes keyframes, captions and the nodes' logs.
 pub(crate) const MAX_BYTES: usize = 64 << 20;
@@ -25,7 +25,7 @@ const MIN_DROPPED_SHARE: f64 = 1.0 / 8.0;
 const MIN_RECORDS: u64 = 256;
 
 /// The records after a filled gap are copied in chunks, because decoded records take ten times the memory.
-const CHUNK_RECORDS: u64 = 4_096;
+const CHUNK_RECORDS: u64 = 1_024;
 /// Segments are evicted before the timeline itself would drop its oldest records, whatever they are.
 const MAX_LIVE_RECORDS: u64 = MAX_RECORDS / 8 * 7;
 
@@ -58,8 +58,8 @@ pub(super) struct StreamClock {
 
 impl StreamClock {
     /// Makes the times of the next records fit for drawing.
-    pub(super) fn adjust_times(&mut self, records: &mut [Record]) {
-        for record in records {
+    pub(super) fn adjust_times(&mut self, records: &mut StreamedRecords) {
+        for record in &mut records.0 {
             self.adjust_time(record);
         }
     }
@@ -152,7 +152,7 @@ impl Laboratory {
     }
 
     /// Adds the next records that belong in the place of `gap`.
-    pub(crate) fn on_past_records(&mut self, gap: RecordId, mut records: Vec<Record>, is_complete: bool) {
+    pub(crate) fn on_past_records(&mut self, gap: RecordId, mut records: StreamedRecords, is_complete: bool) {
         let linger = self.player.linger();
         let cursor = &mut self.player.run_mut().cursor;
         let earlier_fill = self.live.history.fill.take().filter(|fill| fill.gap == gap);
@@ -166,10 +166,10 @@ impl Laboratory {
             end: time_at(position + 1).unwrap_or(to_record_time(cursor.known_until)),
         });
         fill.clock.adjust_times(&mut records);
-        for record in &mut records {
+        for record in &mut records.0 {
             record.at = record.at.min(fill.end);
         }
-        fill.cursor.push(records, fill.end);
+        fill.cursor.push_observed(records, fill.end, &mut |_, _, _| {});
         if !is_complete {
             self.live.history.fill = Some(fill);
             return;

@@ -3,7 +3,7 @@
 //! Real nodes elect a leader within one frame. The view's `slow_motion` finds such periods in the stream, `pacer` decides which of
 //! them to replay, and `time_map` spreads a replay over its messages. Only the cursor is slowed, never a node.
 
-use quorumscope_core::record::{Command, Names, Record};
+use quorumscope_core::record::{Command, Names};
 use quorumscope_core::sim::TRUE_RATE_PPM;
 use quorumscope_core::types::Time;
 use quorumscope_lab::protocols::ProtocolName;
@@ -18,7 +18,7 @@ use crate::narration::model::HeldSubject;
 use crate::narration::steps::Mode;
 use crate::notice;
 use crate::scene::motion::Micros;
-use crate::source::{Capabilities, Connection, DeliverySizes, Request};
+use crate::source::{Capabilities, Connection, DeliverySizes, Request, StreamedRecords};
 
 mod demo_client;
 pub mod gaps;
@@ -155,7 +155,7 @@ impl Laboratory {
     /// Appends the next records of the stream.
     pub(crate) fn on_live_records(
         &mut self,
-        mut records: Vec<Record>,
+        mut records: StreamedRecords,
         known_until: Time,
         sizes: DeliverySizes,
         preferences: &Preferences,
@@ -166,7 +166,8 @@ impl Laboratory {
         live.history.clock.adjust_times(&mut records);
         // Reading the records from the timeline would decode them again, and so add to the heap that is being limited.
         let mut periods = Vec::new();
-        cursor.push_observed(records, known_until.max(live.history.clock.latest_time()), &mut |_, record, view| {
+        let known_until = known_until.max(live.history.clock.latest_time());
+        cursor.push_observed(records, known_until, &mut |_, record, view| {
             periods.extend(live.detector.observe(record, view.protocol_name()));
         });
         for period in periods {
