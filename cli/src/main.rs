@@ -10,6 +10,7 @@ mod explore;
 mod extras;
 mod figure;
 mod help;
+mod incidents;
 mod judge_logs;
 mod lesson;
 mod model_check;

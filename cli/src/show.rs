@@ -19,13 +19,17 @@ use quorumscope_view::event_list;
 use serde_json::json;
 
 use crate::failure::Failure;
+use crate::incidents;
 use crate::report::{self, Format, Output};
 
 /// What to show of a trace.
 #[derive(Debug, clap::Args)]
 pub struct ShowOptions {
-    /// The trace
+    /// A trace, or the .qs-symptoms file from a node's data directory
     pub file: PathBuf,
+    /// The .qs-symptoms files of the other nodes
+    #[arg(value_name = "FILE")]
+    more_files: Vec<PathBuf>,
     /// Show only this node's events and messages, by its ID or name; may be repeated
     #[arg(long, value_name = "NODE")]
     node: Vec<String>,
@@ -64,6 +68,23 @@ struct Message {
 }
 
 impl ShowOptions {
+    /// Prints the incidents if the files hold symptoms, and returns whether they do.
+    ///
+    /// # Errors
+    /// Fails if the files are of different kinds or unreadable, or if an option needs a trace.
+    pub fn show_incidents(&self) -> Result<bool, Failure> {
+        let files = [std::slice::from_ref(&self.file), &self.more_files].concat();
+        if let Some(trace) = files.iter().find(|file| !incidents::is_symptom_file(file)) {
+            let message = format!("{}: show one trace at a time, or only .qs-symptoms files", trace.display());
+            return if self.more_files.is_empty() { Ok(false) } else { Err(Failure::input(message)) };
+        }
+        let has_filter = !self.node.is_empty() || !self.kind.is_empty() || self.from.or(self.until).is_some();
+        if has_filter || self.arrivals || self.reasons {
+            return Err(Failure::input("files of symptoms take no option but --json".to_owned()));
+        }
+        incidents::show(&files, self.format).map(|()| true)
+    }
+
     /// Checks that every `--node` occurs in the trace.
     ///
     /// # Errors

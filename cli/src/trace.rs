@@ -32,9 +32,10 @@ pub struct Arguments {
 
 #[derive(Debug, clap::Subcommand)]
 enum Command {
-    /// Print one line for each event
+    /// Print one line for each event of a trace, or for each incident of a cluster
     #[command(after_help = "Example:
-  quorumscope trace show run.qs-trace --node n2 --from 1.5s --until 2s --reasons")]
+  quorumscope trace show run.qs-trace --node n2 --from 1.5s --until 2s --reasons
+  quorumscope trace show n1.qs-symptoms n2.qs-symptoms n3.qs-symptoms")]
     Show(ShowOptions),
     /// Check that a trace is complete and replays with the same digest
     #[command(after_help = "Example:\n  quorumscope trace verify run.qs-trace")]
@@ -89,6 +90,9 @@ fn read_trace(path: &Path, mut on_record: impl FnMut(Record)) -> Result<Summary,
 }
 
 fn show_trace(arguments: &ShowOptions) -> Result<ExitCode, Failure> {
+    if arguments.show_incidents()? {
+        return Ok(ExitCode::SUCCESS);
+    }
     let mut records: BTreeMap<RecordId, Record> = BTreeMap::new();
     let mut order = Vec::new();
     let mut view = View::default();

@@ -14,7 +14,7 @@
 //!   until a write is durable.
 //!
 //! See `request` for the clients' operations and results, `command` for operator commands, `any` for the enums that
-//! wrap each protocol's types, and `segments` for the parts of a live stream that are kept.
+//! wrap each protocol's types, `symptom` for the faults that real nodes observe, and `segments` for the parts of a live stream that are kept.
 
 use std::sync::Arc;
 
@@ -37,6 +37,7 @@ mod names;
 mod request;
 mod segments;
 mod status;
+mod symptom;
 
 pub use any::{AnyHard, AnyMessage, Detail, Recordable};
 pub use command::{Addressing, Command, CommandOf, Direction, Ids, Translate};
@@ -44,6 +45,7 @@ pub use names::{MAX_NAME_CHARS, NameError, Names, Zone};
 pub use request::{ClientOperation, OperationResult, RequestError};
 pub use segments::{Importance, Segment, Segments};
 pub use status::{StatusChange, StatusTracker};
+pub use symptom::{MAX_SYMPTOMS, MachineCall, Symptom, SymptomFileHeader, SymptomKind, SymptomLog};
 
 pub use crate::protocol::{Progress, Role, Timer, TimerKind, TransferProgress};
 
@@ -369,6 +371,10 @@ pub enum Body {
     },
     /// The relay has noticed a change in how the node's records arrive. This says nothing about the node's own health.
     Reporting(Reporting),
+    /// A native node has observed the start, the growth or the end of a symptom.
+    Symptom(Box<Symptom>),
+    /// Symptoms that a reader may have missed. A node's ongoing symptoms follow.
+    PastSymptoms(Vec<Symptom>),
 }
 
 /// How the records of a live node reach the relay.
@@ -393,6 +399,16 @@ pub struct Roster {
 }
 
 impl Body {
+    /// The symptoms in this record.
+    #[must_use]
+    pub fn symptoms(&self) -> &[Symptom] {
+        match self {
+            Self::Symptom(symptom) => core::slice::from_ref(symptom),
+            Self::PastSymptoms(symptoms) => symptoms,
+            _ => &[],
+        }
+    }
+
     /// Whether this record starts a new event, rather than being a consequence of the preceding record.
     #[must_use]
     pub fn begins_an_event(&self) -> bool {
@@ -421,6 +437,8 @@ impl Body {
             | Self::Roster(_)
             | Self::SegmentBegan { .. }
             | Self::Reporting(_)
+            | Self::Symptom(_)
+            | Self::PastSymptoms(_)
             | Self::Ended => true,
             Self::AppliedThrough { .. }
             | Self::ReplyReceived { .. }

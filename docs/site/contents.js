@@ -62,6 +62,7 @@ const sections = {
     "operate-an-application",
     "operating",
     "watch-native-nodes",
+    "explain-an-incident",
     "verifying",
     "monitoring",
     "tabs",

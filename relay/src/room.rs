@@ -14,7 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
-use quorumscope_core::record::{Command, DropReason, Endpoint, Record};
+use quorumscope_core::record::{Command, DropReason, Endpoint, Record, SymptomLog};
 use quorumscope_core::types::{NodeId, RecordId, Time, TimeDelta};
 use quorumscope_core::wire::{
     ClientRead, ClientResponse, ClusterInfo, Envelope, ErrorCode, Frame, Hello, MAX_MEMBERS, Problem, RELAY, Request,
@@ -83,6 +83,8 @@ struct RoomState {
     next_command_number: u64,
     /// The relay's own records that still hold, by their node. Each segment restates them.
     lasting_records: BTreeMap<Option<NodeId>, Record>,
+    /// The nodes' symptoms, for viewers that have not seen their records.
+    symptoms: SymptomLog,
     /// `Some` if the nodes connect directly, so that the room only observes them.
     observation: Option<Observation>,
     /// Whether the observed nodes describe their cluster themselves.
@@ -126,6 +128,7 @@ impl Room {
             pending_commands: BTreeMap::new(),
             next_command_number: 1,
             lasting_records: BTreeMap::new(),
+            symptoms: SymptomLog::default(),
             observation: None,
             is_self_described: false,
             has_node_list_changed: false,
@@ -399,6 +402,7 @@ impl RoomState {
                 self.merger = Merger::default();
                 self.stream = Stream::new(unix_now_us());
                 self.lasting_records.clear();
+                self.symptoms = SymptomLog::default();
                 self.has_node_list_changed = false;
                 for (_, viewer) in std::mem::take(&mut self.viewers).values() {
                     let change =

@@ -37,21 +37,25 @@ const ROUND_TIMEOUT: TimeDelta = TimeDelta::from_secs(5);
 pub(crate) enum Place {
     /// The `Began` record with which one viewer starts.
     Header,
+    /// The symptoms that one viewer may lack.
+    Symptoms,
     /// One viewer's `Gap`, which starts at the position.
     Gap,
     /// The stream's own record.
     Stream,
 }
 
+const PLACE_COUNT: u64 = Place::Stream as u64 + 1;
+
 /// Creates a record of the relay. Its ID follows from its position, so IDs increase in every viewer's history.
 pub(crate) fn relay_record(position: u64, place: Place, at: Time, body: Body) -> Record {
-    let id = RecordId { origin: RELAY, sequence: 3 * position + place as u64 };
+    let id = RecordId { origin: RELAY, sequence: PLACE_COUNT * position + place as u64 };
     Record { id, cause: None, at, node: None, mono: MonoTime(0), body, evaluations: Vec::new() }
 }
 
 /// The position to which the relay's record `id` belongs.
 pub(crate) fn position_of(id: RecordId) -> u64 {
-    id.sequence / 3
+    id.sequence / PLACE_COUNT
 }
 
 /// Consecutive records of one segment.

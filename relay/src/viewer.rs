@@ -10,7 +10,7 @@ use std::collections::VecDeque;
 use std::ops::Range;
 
 use bytes::Bytes;
-use quorumscope_core::record::Body;
+use quorumscope_core::record::{Body, Symptom};
 use quorumscope_core::types::{RecordId, Time, TimeDelta};
 use quorumscope_core::wire::{BlockPiece, BlockWriter, Bookmark, Frame, MAX_UNFILLED_GAPS};
 
@@ -35,6 +35,8 @@ pub(crate) trait Feed {
     /// The description of the cluster with which a viewer's records begin.
     fn header(&self) -> Option<Body>;
 
+    /// The nodes' symptoms that had not ended at `time`, or else all that are kept.
+    fn symptoms_since(&self, time: Option<Time>) -> Vec<Symptom>;
     /// Asks the nodes to restate their state soon.
     fn request_round(&mut self);
 }
@@ -173,6 +175,11 @@ impl Viewer {
             writer.push(&relay_record(positions.start, Place::Header, gap_start, feed.header()?));
         }
         if !positions.is_empty() {
+            // Symptoms outlast the segments in which they were reported.
+            let symptoms = feed.symptoms_since(self.entered_at);
+            if !symptoms.is_empty() {
+                writer.push(&relay_record(positions.start, Place::Symptoms, gap_start, Body::PastSymptoms(symptoms)));
+            }
             let marker = relay_record(
                 positions.start,
                 Place::Gap,

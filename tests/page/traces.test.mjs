@@ -157,3 +157,50 @@ test("a trace of many pieces and blocks opens and can be searched", async ({ lab
   expect(saved.slice(saved.indexOf("\n")) === text.slice(text.indexOf("\n"))).toBe(true);
   expect((await wasmBytes()) - bytesBefore).toBeLessThan(text.length / 2);
 });
+
+test("the nodes' files of symptoms open together, and name the incident", async ({ lab, page }) => {
+  const start = Date.parse("2027-01-05T17:25:51Z") * 1_000;
+  const leader = (old, next, term) => ({ NewLeader: { old, new: next, term } });
+  const symptoms = {
+    1: [
+      [10, 8.2, "Paused"],
+      [18.3, 0, leader(1, 3, 2)],
+    ],
+    2: [
+      [10, 8.2, { Silence: { peer: 1 } }],
+      [10.2, 0.1, leader(1, 3, 2)],
+    ],
+    3: [
+      [10, 2.1, { SlowRequests: { slowest: 2_100_000, failed: 0 } }],
+      [10.2, 0.1, leader(1, 3, 2)],
+    ],
+  };
+  const files = [1, 2, 3].map((node) => {
+    const header = { quorumscope_symptoms: 1, cluster: 7, name: "bank", protocol: "raft", node, voters: [1, 2, 3] };
+    const lines = [[0, 0, "Started"], [0, 0.2, leader(null, 1, 1)], ...symptoms[node]].map(([at, seconds, kind]) => ({
+      node,
+      unix_us: start + Math.round(at * 1e6),
+      duration: Math.round(seconds * 1e6),
+      is_ongoing: false,
+      kind,
+    }));
+    const text = `${[header, ...lines].map((line) => JSON.stringify(line)).join("\n")}\n${node === 2 ? '{"node":2,"un' : ""}`;
+    return [`n${node}.qs-symptoms`, text];
+  });
+
+  await lab.open();
+  await dropFile(page, "n1.qs-symptoms", "");
+  await expect(lab.error).toContainText("n1.qs-symptoms: it has no header");
+  await page.evaluate((files) => {
+    const dataTransfer = new DataTransfer();
+    for (const [name, text] of files) dataTransfer.items.add(new File([text], name));
+    dispatchEvent(new DragEvent("drop", { dataTransfer, cancelable: true }));
+  }, files);
+  await expect(lab.notice).toContainText("Damaged lines were skipped: 1.");
+  await lab.click("what-happened");
+  await expect(page.getByTestId("incident")).toHaveText(
+    /^2027-01-05 17:26:01 n1 did not run for 8.2\ss, so n3 took over; requests waited up to 2.1\ss.$/,
+  );
+  await lab.click(page.getByTestId("incident").getByRole("button"));
+  await expect(lab.node("n1")).toHaveAttribute("data-status", "paused");
+});

@@ -58,7 +58,7 @@ pub struct App {
     /// The action callback of the first screen's picture and timeline.
     pub(crate) on_home: Callback<Action>,
     pub(crate) on_reseed: Callback<Option<u64>>,
-    pub(crate) on_file: Callback<web_sys::File>,
+    pub(crate) on_file: Callback<Vec<web_sys::File>>,
     /// The number of trace files that the page has started to read.
     pub(crate) read_count: u32,
     /// The element that holds the picture of the cluster.
@@ -122,7 +122,7 @@ pub enum Message {
     /// The timer for the delayed URL update has fired.
     WriteUrl,
     /// The user has supplied a file.
-    File(web_sys::File),
+    Files(Vec<web_sys::File>),
     /// The file has been read.
     FileRead(traces::app::ReadId, Result<Trace, String>),
     /// Reruns the scenario with this seed, or with the next seed if `None`.
@@ -146,7 +146,7 @@ impl Component for App {
             let link = context.link().clone();
             js::watch_fragment(move || link.send_message(Message::UrlChanged));
             let link = context.link().clone();
-            js::files::watch_drops(move |file| link.send_message(Message::File(file)));
+            js::files::watch_drops(move |files| link.send_message(Message::Files(files)));
         }
         let link = context.link().clone();
         js::shell::watch_commands(move |name, value| link.send_message(Message::Command(name, value)));
@@ -164,7 +164,7 @@ impl Component for App {
             model: Model::new(source.capabilities(), pace),
             source,
             on_reseed: context.link().callback(Message::Reseed),
-            on_file: context.link().callback(Message::File),
+            on_file: context.link().callback(Message::Files),
             read_count: 0,
             side_callbacks: compare::app::side_callbacks(context.link()),
             on_home: crate::home::view::picture_callback(on_action.clone()),
@@ -223,7 +223,7 @@ impl Component for App {
             Message::DismissNotice(number) => self.dismiss_notice(context, number),
             Message::UrlChanged => self.on_url_change(context),
             Message::WriteUrl => self.address.on_timer(&self.model),
-            Message::File(file) => self.read_file(context, file),
+            Message::Files(files) => self.read_files(context, files),
             Message::FileRead(id, trace) => self.open_file(context, id, trace),
             Message::PictureSize(size) => self.picture_size = size,
             Message::TimelineSize(size) => self.timeline_width = size.width,

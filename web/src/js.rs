@@ -35,6 +35,15 @@ pub fn now_ms() -> f64 {
     window().and_then(|window| window.performance()).map_or(0.0, |performance| performance.now())
 }
 
+/// Formats microseconds since the Unix epoch as `2027-01-05 17:26:01`, in UTC.
+#[must_use]
+pub fn format_date(unix_us: u64) -> String {
+    // Later dates have another format, or none.
+    const MAX_UNIX_MS: u64 = 253_402_300_799_000;
+    let date = js_sys::Date::new(&JsValue::from_f64((unix_us / 1_000).min(MAX_UNIX_MS) as f64));
+    String::from(date.to_iso_string()).chars().take(19).map(|letter| if letter == 'T' { ' ' } else { letter }).collect()
+}
+
 /// Calls back once, with the frame's time in milliseconds, before the next paint.
 pub fn request_animation_frame(callback: impl FnOnce(f64) + 'static) {
     let closure = Closure::once_into_js(callback);

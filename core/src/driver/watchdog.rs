@@ -6,6 +6,9 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
+use serde::{Deserialize, Serialize};
+use strum::IntoStaticStr;
+
 use crate::types::{LogIndex, MonoTime, TimeDelta};
 use crate::usage::BufferUsage;
 
@@ -25,7 +28,8 @@ const STUCK_AFTER: TimeDelta = TimeDelta::from_secs(1);
 const PROBE_AFTER: TimeDelta = TimeDelta::from_secs(2);
 
 /// The reason why a node is not keeping up with its cluster.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error, Serialize, Deserialize, IntoStaticStr)]
+#[strum(serialize_all = "snake_case")]
 #[non_exhaustive]
 pub enum Stall {
     /// The node has stopped after a fatal error.

@@ -16,6 +16,9 @@ const CONTEXT_BEFORE: TimeDelta = TimeDelta::from_secs(1);
 /// The time after a key event that belongs to it. It covers a new leader's first commit.
 const CONTEXT_AFTER: TimeDelta = TimeDelta::from_millis(500);
 
+/// An ongoing symptom makes its segment important until it has lasted this long.
+const NEW_SYMPTOM: TimeDelta = TimeDelta::from_secs(6);
+
 /// The newest segments are never evicted. The last one is still growing, and its nodes may not have restated yet.
 const PROTECTED_SEGMENTS: usize = 2;
 
@@ -26,7 +29,7 @@ pub enum Importance {
     Routine,
     /// A key event is close to the segment.
     Context,
-    /// A fault ends in the segment, and none begins.
+    /// A fault ends in the segment, or a node reports a symptom, which is also kept elsewhere.
     Recovery,
     /// The segment has a key event.
     KeyEvent,
@@ -122,6 +125,8 @@ impl Segments {
             Body::NodeState(state) => self.update_standing(record.node, &state.status, Some(state.incarnation)),
             Body::LinksCut { cut } if cut.is_empty() => Importance::Recovery,
             Body::Resumed | Body::Started { .. } => Importance::Recovery,
+            // A lasting symptom is restated in each segment.
+            Body::Symptom(symptom) if !symptom.is_ongoing || symptom.duration <= NEW_SYMPTOM => Importance::Recovery,
             Body::LinksCut { .. }
             | Body::Paused
             | Body::Crashed { .. }

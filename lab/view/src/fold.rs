@@ -11,8 +11,8 @@ use std::sync::Arc;
 use quorumscope_core::entry::Entry;
 use quorumscope_core::event::Event;
 use quorumscope_core::record::{
-    AnyHard, Body, ConditionKind, EarlyAckOutcome, Endpoint, Names, NodeState, NodeStatus, Record, Reporting, Verdict,
-    Zone,
+    AnyHard, Body, ConditionKind, DiskSpeed, EarlyAckOutcome, Endpoint, Names, NodeState, NodeStatus, Record,
+    Reporting, SymptomKind, Verdict, Zone,
 };
 use quorumscope_core::snapshot::LogBase;
 use quorumscope_core::storage::Hard as _;
@@ -174,6 +174,8 @@ impl View {
             | Body::ConditionChanged { kind: ConditionKind::DiskLatency(_), .. }
             | Body::BecameByzantine { .. }
             | Body::NodeState(_)
+            | Body::Symptom(_)
+            | Body::PastSymptoms(_)
             | Body::Crashed { .. }
             | Body::Paused
             | Body::Resumed => self.fold_node_record(record),
@@ -424,6 +426,13 @@ fn fold_into_node(node: &mut NodeView, record: &Record, entries: Vec<Arc<Entry>>
         Body::NodeState(state) => resynchronize(node, state, entries),
         Body::Crashed { survived } => crash(node, *survived),
         Body::ConditionChanged { kind: ConditionKind::DiskLatency(speed), .. } => node.disk = *speed,
+        Body::Symptom(symptom) => {
+            if let SymptomKind::SlowDisk { slowest } = symptom.kind {
+                node.disk = if symptom.is_ongoing { DiskSpeed::Slow(slowest, slowest) } else { DiskSpeed::Normal };
+            }
+        }
+        // The symptom follows if the disk is still slow.
+        Body::PastSymptoms(_) => node.disk = DiskSpeed::Normal,
         Body::Paused => node.liveness = Liveness::Paused,
         Body::Resumed => node.liveness = Liveness::Up,
         // `View::fold` forwards no other record kinds.

@@ -29,6 +29,7 @@ mod event_text;
 mod fold;
 #[cfg(test)]
 mod fold_tests;
+pub mod incidents;
 pub mod lanes;
 #[cfg(test)]
 mod lecture_tests;

@@ -7,7 +7,7 @@ use quorumscope_core::machine::kv::Operation;
 use quorumscope_core::protocols::raft;
 use quorumscope_core::record::{
     AnyHard, AnyMessage, Body, ClientOperation, DropReason, EarlyAckOutcome, Endpoint, Names, OperationResult, Record,
-    Reporting, StatusChange, Verdict,
+    Reporting, StatusChange, SymptomKind, Verdict,
 };
 use quorumscope_core::storage::Write;
 use quorumscope_core::types::{LogIndex, NodeId, RecordId, WriteId};
@@ -16,6 +16,7 @@ use quorumscope_lab::text::format_nodes;
 use crate::causes::{Lookup, MAX_CHAIN_LINKS};
 use crate::circumstances::{describe_joint_count, is_manual_timeout, last_decided_with};
 use crate::event_text::{self, Description, Rationale, bind};
+use crate::incidents::describe_symptom;
 use crate::presentation::Presentation;
 use crate::text::{TemplateValue, format_entry_of_term, format_entry_range, named_text, printable, text};
 use crate::view_model;
@@ -230,6 +231,19 @@ pub(crate) fn describe(
         }
         Body::Reporting(Reporting::Punctual) => {
             out.set_sentence("{node} reports to the relay again.").set_detail_line("{node} reports again")
+        }
+        Body::Symptom(symptom) => {
+            let text = if wants_text { describe_symptom(symptom, names) } else { String::new() };
+            bind!(out, text).set_sentence("{text}.");
+            match symptom.kind {
+                // Other records show these.
+                SymptomKind::NewLeader { .. } | SymptomKind::Started => out,
+                _ if symptom.is_ongoing => out.set_detail_line("{text}"),
+                _ => out.set_headline("{text}"),
+            }
+        }
+        Body::PastSymptoms(symptoms) => {
+            bind!(out, count = symptoms.len()).set_sentence("Earlier symptoms are restated: {count}.")
         }
         Body::SegmentBegan { .. } => {
             out.set_sentence("A segment of the recording begins. The nodes restate their state.")

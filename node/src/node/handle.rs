@@ -4,12 +4,13 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::marker::PhantomData;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
-use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::TryFutureExt as _;
 use quorumscope_core::driver::ProposeError;
 use quorumscope_core::machine::session::Sessions;
 use quorumscope_core::machine::user::{UserMachine, admit, decode_output, encode_command, is_deferred};
@@ -68,6 +69,8 @@ pub(super) struct Connection {
     pub(super) is_removed: AtomicBool,
     /// Whether a panic in [`StateMachine::label`] has been logged.
     pub(super) has_label_panicked: AtomicBool,
+    /// The number of rejected proposals. Some never reach the event loop, so its own count would be too low.
+    pub(super) rejections: AtomicU64,
 }
 
 /// The result of a command.
@@ -181,6 +184,11 @@ impl<S: StateMachine> Handle<S> {
             let output = output.map_err(|error| RequestError::InvalidOutput { index, error })?;
             Ok(Applied { index, epoch: term.instance(), term: term.within_instance(), output })
         }
+        .inspect_err(|error| {
+            if matches!(error, RequestError::Rejected(_)) {
+                self.connection.rejections.fetch_add(1, Relaxed);
+            }
+        })
     }
 
     /// Only a node with a relay labels its commands. A label never makes a command too large.
@@ -396,7 +404,10 @@ impl Connection {
     pub(super) async fn observe(&self) -> Result<Observation, Rejection> {
         self.check_running()?;
         match self.replica.observe().await {
-            Some(observation) => Ok(observation),
+            Some(mut observation) => {
+                observation.counters.rejected = self.rejections.load(Relaxed);
+                Ok(observation)
+            }
             None => Err(Rejection::Stopped(self.replica.failure().await)),
         }
     }

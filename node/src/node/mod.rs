@@ -387,6 +387,7 @@ fn start_runtime(
             backup_failures: Default::default(),
             is_removed: false.into(),
             has_label_panicked: false.into(),
+            rejections: 0.into(),
         };
         Ok((running, connection))
     })

@@ -5,17 +5,19 @@ use std::sync::Arc;
 use bytes::Bytes;
 use quorumscope_core::client::request::Bundle;
 use quorumscope_core::driver::{
-    self, Context, Driver, Host, LogLoss, MachineLoad, Output, RequestId, SnapshotState, Stall,
+    self, Context, Driver, Host, LogLoss, MachineLoad, Output, ProposeError, RequestId, Response, SnapshotState, Stall,
 };
 use quorumscope_core::entry::Proposal;
 use quorumscope_core::executor::{LogApplier as _, RecordingExecutor};
-use quorumscope_core::types::{LogIndex, MonoTime, NodeId};
+use quorumscope_core::record::SymptomKind;
+use quorumscope_core::types::{LogIndex, MonoTime, NodeId, TimeDelta};
 
 use super::machine_thread::AttachedThread;
 use super::monitor::Monitor;
 use super::packet::{Outbound, Packet};
 use super::protocols::NativeProtocol;
 use super::replica::{Replica, ReplicaState};
+use super::symptoms::SLOW_REQUEST;
 use super::{Event, Machine};
 use crate::net::peers::Peers;
 use crate::os::clock::Clock;
@@ -161,7 +163,7 @@ impl<P: NativeProtocol> Replica<P> {
     pub(super) fn handle_driver_outputs(&mut self, now: MonoTime, outbound: &mut Outbound) {
         while let Some(output) = self.driver.next_output() {
             match output {
-                Output::Respond(request, result) => self.state.callers.respond(request, result),
+                Output::Respond(request, result) => self.respond(now, request, result),
                 Output::Send(to, packet) => self.send_driver_packet(to, packet, outbound),
                 Output::Propose(proposals) => self.executor.on_proposals(proposals),
                 Output::Read(reads) => self.executor.on_reads(reads),
@@ -182,6 +184,21 @@ impl<P: NativeProtocol> Replica<P> {
                 }
                 Output::PeerLostEntries(loss) => self.on_peer_lost_entries(loss),
             }
+        }
+    }
+
+    fn respond(&mut self, now: MonoTime, request: RequestId, result: Result<Response, ProposeError>) {
+        let has_failed = result.is_err();
+        // The other quick rejections, such as a redirect, are routine or the caller's fault.
+        let is_refused = matches!(result, Err(ProposeError::Overloaded | ProposeError::DiskFull));
+        let Some(requested_at) = self.state.callers.respond(request, result) else { return };
+        let slowest = now - requested_at;
+        if slowest >= SLOW_REQUEST || is_refused {
+            self.observe_symptom(
+                SymptomKind::SlowRequests { slowest, failed: has_failed.into() },
+                slowest,
+                TimeDelta(0),
+            );
         }
     }
 

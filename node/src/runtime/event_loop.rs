@@ -15,7 +15,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use quorumscope_core::protocol::Outcome;
 use quorumscope_core::types::{ClientId, MonoTime, NodeId, RequestNumber};
-use tokio::sync::{mpsc, watch};
+use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
@@ -30,6 +30,9 @@ use crate::storage::writer::WriteProgress;
 
 /// Maximum number of requests, and of packets, per turn, so that timers and the disk are not starved.
 const MAX_EVENTS_PER_TURN: usize = 1_024;
+
+/// How long a stopping node waits for its last symptoms to be written.
+const SYMPTOM_FILE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Logic that runs in the event loop beside the replicas. The loop drops it after a fatal error.
 pub trait Extension<P: NativeProtocol>: Any + Send {
@@ -221,6 +224,8 @@ pub struct RunningNode {
     pub(super) writers: Vec<watch::Receiver<WriteProgress>>,
     /// `None` if the relay carries the node's messages.
     pub(super) records: Option<Arc<PeerRecords>>,
+    /// Closes when the file of symptoms is complete.
+    pub(super) symptom_file: Option<oneshot::Receiver<()>>,
 }
 
 impl RunningNode {
@@ -243,6 +248,9 @@ impl RunningNode {
         let _ = (&mut self.task).await;
         if let Some(records) = self.records.take() {
             let _ = tokio::task::spawn_blocking(move || records.close()).await;
+        }
+        if let Some(closed) = self.symptom_file.take() {
+            let _ = tokio::time::timeout(SYMPTOM_FILE_TIMEOUT, closed).await;
         }
         for progress in &mut self.writers {
             while progress.changed().await.is_ok() {}

@@ -167,6 +167,7 @@ impl HostedStore {
         let NodeSettings { node, cluster, config: protocol, relay, seed, clock } = settings;
         let settings = ReplicaSettings {
             reporting: None,
+            symptoms: None,
             node: NodeSettings { node, cluster, config, relay, seed, clock },
             group: None,
             leader_zones: None,

@@ -6,10 +6,12 @@ use std::sync::Arc;
 use futures_util::future::BoxFuture;
 use quorumscope_core::protocols::raft::{self, AllOn, Raft};
 use quorumscope_core::protocols::{hotstuff, hybrid, paxos, pbft};
+use quorumscope_core::record::SymptomFileHeader;
 use quorumscope_core::replica::epoch::Epochs;
 use quorumscope_core::snapshot::{LogBase, Snapshot};
 use quorumscope_core::storage::DiskImage;
 use quorumscope_core::types::{Incarnation, LogIndex, NodeId};
+use quorumscope_core::wire::ClusterInfo;
 use tokio::sync::watch;
 
 use super::byzantine::ByzantineState;
@@ -20,6 +22,7 @@ use super::protocols::NativeProtocol;
 use super::relay::Reporting;
 use super::replica::ReplicaSettings;
 use super::signatures::Keys;
+use super::symptoms::Symptoms;
 use super::tabs::TabRoom;
 use super::verification::Verification;
 use super::{Machine, NodeError, Replicas, RunningNode, StartError, Tracing, own_loss, repair, settings};
@@ -215,6 +218,10 @@ where
             let state = ByzantineState::new(&config, Arc::clone(&keys.members));
             (Some(state), keys)
         });
+        let ClusterInfo { name, protocol: protocol_name, voters, .. } = settings::describe(&config);
+        let quorumscope_symptoms = SymptomFileHeader::VERSION;
+        let header = SymptomFileHeader { quorumscope_symptoms, cluster, name, protocol: protocol_name, node, voters };
+        let symptoms = Symptoms::start(&config.node.data, header).map_err(|error| StartError::Thread(error.kind()))?;
         let settings = ReplicaSettings {
             node: NodeSettings { node, cluster, config: protocol, relay, seed, clock },
             group: None,
@@ -224,6 +231,7 @@ where
             log_limit: settings::log_limit(&config),
             byzantine,
             reporting,
+            symptoms: Some(symptoms),
         };
 
         let mut replicas = Replicas::<P>::new(node, clock, Some((peers, packets)));

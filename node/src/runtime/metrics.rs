@@ -14,6 +14,8 @@ use prometheus_client::encoding::{DescriptorEncoder, MetricEncoder, NoLabelSet, 
 use prometheus_client::metrics::MetricType;
 use prometheus_client::registry::{Registry, Unit};
 use quorumscope_core::protocol::Role;
+use quorumscope_core::record::SymptomKind;
+use strum::VariantNames as _;
 
 use crate::net::peers::{ClockReport, Peers};
 use crate::os::lock;
@@ -88,6 +90,7 @@ impl Meter {
     /// All metrics of a node with one group.
     pub fn single_group_metrics(&self, peers: &Peers, reading: ReplicaReading) -> Vec<Metric> {
         let mut metrics = Metric::from_rows(None, byzantine_rows(&reading.observation));
+        metrics.extend(Metric::from_rows(None, symptom_rows(&reading.observation)));
         metrics.extend(self.common_metrics(peers, &[reading]));
         metrics
     }
@@ -205,6 +208,20 @@ fn clock_rows(ClockReport { survey, jumps, .. }: &ClockReport) -> Vec<Row> {
         ("consensus.clock.skew", "s", "How far a node's wall clock is ahead of the majority's.", Value::Gauges("peer", skews.collect())),
         ("consensus.clock.jumps", "", "Jumps of this node's wall clock by more than a second.", counter(*jumps)),
         ("consensus.clock.lead", "s", "How far log time is ahead of the majority's wall clocks.", Value::Gauge(seconds(lead_us))),
+    ]
+}
+
+#[rustfmt::skip]
+fn symptom_rows(Observation { symptom_counts, ongoing_symptoms, stall, .. }: &Observation) -> Vec<Row> {
+    let Some(counts) = symptom_counts else { return Vec::new() };
+    let by_kind = |value: &dyn Fn(&str) -> u64| SymptomKind::VARIANTS.iter().map(|kind| ((*kind).into(), value(kind) as f64)).collect();
+    let totals = by_kind(&|kind| counts.get(kind).copied().unwrap_or(0));
+    let ongoing = by_kind(&|kind| ongoing_symptoms.iter().any(|ongoing| ongoing.name() == kind).into());
+    let reason = stall.map_or("none", <&str>::from);
+    vec![
+        ("consensus.symptoms", "", "Symptoms that the node has observed.", Value::Counters("kind", totals)),
+        ("consensus.symptom.ongoing", "", "1 while the node observes a symptom of this kind.", Value::Gauges("kind", ongoing)),
+        ("consensus.stall", "", "1 for the reason why the node has not kept up for 5 s, or for `none`.", Value::Gauges("reason", vec![(reason.into(), 1.0)])),
     ]
 }
 

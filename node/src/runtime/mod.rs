@@ -47,6 +47,7 @@ mod requests;
 pub mod settings;
 mod shared_log;
 pub mod signatures;
+mod symptoms;
 pub mod tabs;
 pub mod verification;
 

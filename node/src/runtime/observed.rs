@@ -2,12 +2,13 @@
 //!
 //! The event loop keeps plain counters. Metrics, health checks and exporters read copies of them.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use quorumscope_core::driver::Stall;
 use quorumscope_core::membership::Membership;
 use quorumscope_core::protocols::hybrid::threat::Level;
-use quorumscope_core::record::{Detail, NodeStatus, Role};
+use quorumscope_core::record::{Detail, NodeStatus, Role, SymptomKind};
 use quorumscope_core::types::{LogIndex, NodeId};
 
 use super::GroupId;
@@ -58,6 +59,10 @@ pub struct Observation {
     pub acknowledged: Vec<(NodeId, LogIndex)>,
     /// Why the node is not keeping up with its cluster, or `None` if it is.
     pub stall: Option<Stall>,
+    /// The number of symptoms since the start, by the name of their kind. `None` if the node observes none.
+    pub symptom_counts: Option<BTreeMap<&'static str, u64>>,
+    /// The symptoms that have not ended.
+    pub ongoing_symptoms: Vec<SymptomKind>,
     /// The other voters that lack an entry that was committed over 5 s ago. Empty on a Raft or Paxos follower.
     pub lagging_voters: Vec<NodeId>,
 }

@@ -15,7 +15,7 @@ use quorumscope_core::wire::{
 };
 
 use super::replica::Replica;
-use crate::net::link::LinkEvent;
+use crate::net::link::{LinkEvent, RelayLink};
 use crate::net::peers::Peers;
 use crate::runtime::protocols::NativeProtocol;
 
@@ -51,6 +51,7 @@ impl<P: NativeProtocol> Replica<P> {
                 self.executor.set_clock(self.clock);
                 self.executor.set_recording(true);
                 self.executor.record_state(true, false);
+                self.restate_symptoms(true);
             }
             LinkEvent::Up => {
                 relay.is_up = true;
@@ -99,6 +100,7 @@ impl<P: NativeProtocol> Replica<P> {
         // After a loss, the state follows once the queue has drained.
         if !relay.has_lost_frames {
             self.executor.record_state(false, self.state.is_paused);
+            self.restate_symptoms(false);
         }
         self.publish_records();
     }
@@ -209,11 +211,12 @@ impl<P: NativeProtocol> Replica<P> {
     /// Publishes pending records. If too many accumulate while disconnected, recording stops until the node reconnects.
     /// On a node with direct connections it also stops while the link to the relay drains.
     pub(super) fn publish_records(&mut self) {
-        let Some(relay) = &mut self.relay else { return };
-        if relay.take_loss() {
+        if self.relay.as_mut().is_some_and(RelayLink::take_loss) {
             self.executor.set_recording(true);
             self.executor.record_state(true, self.state.is_paused);
+            self.restate_symptoms(false);
         }
+        let Some(relay) = &mut self.relay else { return };
         if let Some(tabs) = &mut self.tabs
             && tabs.filter(&mut self.executor.recorder().records)
         {

@@ -11,7 +11,7 @@ use quorumscope_core::driver::{self, Driver, ProposeError};
 use quorumscope_core::executor::{RecordingExecutor, StopReason};
 use quorumscope_core::protocol::OperatorResponse;
 use quorumscope_core::protocols::raft;
-use quorumscope_core::record::{Body, ConditionKind, Role};
+use quorumscope_core::record::{Body, ConditionKind, Role, SymptomKind};
 use quorumscope_core::snapshot::TakenSnapshot;
 use quorumscope_core::storage::DiskImage;
 use quorumscope_core::types::{LogIndex, MonoTime, NodeId, TimeDelta, WriteId};
@@ -33,6 +33,7 @@ use super::relay::Reporting;
 use super::repair::CachedImage;
 use super::shared_log::SharedWriter;
 use super::signatures::Keys;
+use super::symptoms::Symptoms;
 use super::tabs::TabRoom;
 use super::verification::Verification;
 use super::{Event, GroupId, Machine, NodeSettings, Options, StartError, StateCopy};
@@ -69,6 +70,8 @@ pub(super) struct ReplicaSettings<C> {
     pub(super) byzantine: Option<(Option<ByzantineState>, Keys)>,
     /// Only set for a node with a relay and direct connections.
     pub(super) reporting: Option<Reporting>,
+    /// Only set for a node with one group and direct connections.
+    pub(super) symptoms: Option<Symptoms>,
 }
 
 impl ReplicaSettings<raft::Config> {
@@ -85,6 +88,7 @@ impl ReplicaSettings<raft::Config> {
             log_limit: None,
             byzantine: None,
             reporting: None,
+            symptoms: None,
         }
     }
 }
@@ -107,6 +111,7 @@ pub struct Replica<P: NativeProtocol> {
     pub(super) byzantine: Option<ByzantineState>,
     pub(super) relay: Option<RelayLink>,
     pub(super) reporting: Option<Reporting>,
+    pub(super) symptoms: Option<Symptoms>,
     pub(super) peers: Option<Peers>,
     pub(super) tabs: Option<Box<dyn TabRoom>>,
     pub(super) writer: Writer<P::Hard>,
@@ -172,8 +177,17 @@ impl<P: NativeProtocol> Replica<P> {
         peers: Option<Peers>,
         wakeup: Arc<Notify>,
     ) -> Result<Self, StartError> {
-        let ReplicaSettings { node, group, leader_zones, voters, election_timeout, log_limit, byzantine, reporting } =
-            settings;
+        let ReplicaSettings {
+            node,
+            group,
+            leader_zones,
+            voters,
+            election_timeout,
+            log_limit,
+            byzantine,
+            reporting,
+            symptoms,
+        } = settings;
         let NodeSettings { node, cluster, config, relay, seed, clock } = node;
         image.belongs_to(cluster, node).map_err(StoreError::from)?;
 
@@ -231,6 +245,7 @@ impl<P: NativeProtocol> Replica<P> {
             byzantine,
             relay,
             reporting,
+            symptoms,
             peers,
             tabs,
             writer,
@@ -321,6 +336,7 @@ impl<P: NativeProtocol> Replica<P> {
 
     /// Begins shutdown. A leader first transfers leadership if it has a successor.
     pub(super) fn begin_shutdown(&mut self) {
+        self.report_moment(SymptomKind::ShutDown);
         let mut grace_period = Duration::ZERO;
         if !self.state.is_paused
             && let Some(successor) = self.executor.successor()
@@ -335,6 +351,7 @@ impl<P: NativeProtocol> Replica<P> {
     pub(super) fn transfer_leadership(&mut self, to: NodeId) -> Option<OperatorResponse> {
         if self.executor.status().role == Role::Leader {
             tracing::info!(peer = %to, group = self.group.map(|group| group.0), "transferring leadership");
+            self.report_moment(SymptomKind::Transfer);
         }
         self.executor.on_transfer_request(to)
     }
@@ -451,6 +468,7 @@ impl<P: NativeProtocol> Replica<P> {
         self.sign_receipts();
 
         self.monitor.observe(now, self.executor.status_summary());
+        self.observe_leader(now);
         self.deliver_responses(now, events);
         self.publish_records();
         self.report_progress(events);

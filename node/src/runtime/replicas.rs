@@ -7,6 +7,7 @@ use bytes::Bytes;
 use quorumscope_core::driver::{DiskPressure, SWEEP_INTERVAL};
 use quorumscope_core::executor::LogApplier as _;
 use quorumscope_core::executor::StopReason;
+use quorumscope_core::record::SymptomKind;
 use quorumscope_core::storage::DiskImage;
 use quorumscope_core::types::{MonoTime, NodeId};
 use tokio::sync::{Notify, mpsc, watch};
@@ -130,8 +131,9 @@ impl<P: NativeProtocol> Replicas<P> {
             peers.resume_clock(log_times.max().unwrap_or_default());
         }
         let records = self.peers.as_ref().map(Peers::records);
+        let symptom_file = self.replicas.iter_mut().find_map(|replica| replica.symptoms.as_mut()?.file_closed.take());
         let task = tokio::spawn(EventLoop { replicas: self, extension }.run(requests, packets).in_current_span());
-        RunningNode { handle, task, writers, records }
+        RunningNode { handle, task, writers, records, symptom_file }
     }
 
     /// Stops all replicas with a fatal error.
@@ -142,6 +144,10 @@ impl<P: NativeProtocol> Replicas<P> {
             let verification = self.replicas.first().and_then(|replica| replica.state.verification.as_ref());
             let diverged_at = verification.and_then(|verification| verification.borrow().diverged_at);
             let reason = super::StopReason::from_executor(reason, diverged_at);
+            let diverged_at = if let super::StopReason::Diverged { index, .. } = reason { Some(index) } else { None };
+            if let Some(first) = self.replicas.first_mut() {
+                first.report_moment(SymptomKind::Halted { diverged_at });
+            }
             self.fatal.send_replace(Some(Fatal { reason, group }));
         }
         for replica in &mut self.replicas {
@@ -262,6 +268,11 @@ impl<P: NativeProtocol> Replicas<P> {
     /// Handles finished writes and snapshots, timers and periodic maintenance.
     pub(super) fn poll(&mut self) {
         let now = self.clock.now().mono;
+        if now >= self.next_sweep && self.next_sweep > MonoTime(0) {
+            for replica in &mut self.replicas {
+                replica.on_late_sweep(now - self.next_sweep);
+            }
+        }
         let shared = self.shared_log.as_mut().map(SharedWriter::begin_turn);
         for replica in &mut self.replicas {
             replica.poll(now, shared);

@@ -13,6 +13,7 @@ use super::handle::{Control, ReplicaView};
 use super::machine::PendingBackup;
 use super::observed::{Counters, Observation};
 use super::protocols::NativeProtocol;
+use super::symptoms::Symptoms;
 
 impl<P: NativeProtocol> Replica<P> {
     /// Handles a request. Send errors are ignored, because the caller may have dropped its receiver.
@@ -20,7 +21,7 @@ impl<P: NativeProtocol> Replica<P> {
         let now = self.clock.now().mono;
         match control {
             Control::Request(request, caller) => {
-                let id = self.state.callers.insert(caller);
+                let id = self.state.callers.insert(caller, now);
                 self.with_driver(now, |driver, cx| driver.on_request(cx, disk_pressure, id, request));
             }
             Control::Requests(requests) => {
@@ -70,6 +71,7 @@ impl<P: NativeProtocol> Replica<P> {
             self.state.cached_image = None;
         }
         self.with_driver(now, |driver, cx| driver.sweep(cx, disk_pressure));
+        self.sample_symptoms(now);
     }
 
     /// Starts a backup. Only one runs at a time, because each needs as much memory as the state.
@@ -110,6 +112,8 @@ impl<P: NativeProtocol> Replica<P> {
             peers_have_leader: health.peers_have_leader,
             acknowledged: self.driver.acknowledged(),
             stall: health.stall,
+            symptom_counts: self.symptoms.as_ref().map(|symptoms| symptoms.counts.clone()),
+            ongoing_symptoms: self.symptoms.as_ref().map(Symptoms::ongoing).unwrap_or_default(),
             lagging_voters: self.query_driver(Driver::lagging_voters),
         }
     }

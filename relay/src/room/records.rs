@@ -3,7 +3,7 @@
 //! Members publish their own records, and the host also publishes those of tabs. All pass through the merger, and the
 //! relay adds the beginning of each segment.
 
-use quorumscope_core::record::{Body, Names, Record, Reporting, StreamStart};
+use quorumscope_core::record::{Body, MAX_SYMPTOMS, Names, Record, Reporting, StreamStart, Symptom};
 use quorumscope_core::types::{NodeId, Time, TimeDelta};
 use quorumscope_core::wire::{ClusterInfo, ErrorCode, Frame, Problem, RELAY, Records, Role};
 
@@ -15,6 +15,9 @@ use crate::viewer::Feed;
 
 /// The relay's record of a late node is dated at most this long before the horizon.
 const MAX_BACKDATING: TimeDelta = TimeDelta::from_secs(1);
+
+/// A node reports the end of a symptom at most this long afterwards.
+const SYMPTOM_DELAY: TimeDelta = TimeDelta::from_secs(30);
 
 /// The origin of the host's own records.
 const HOST_ORIGIN: NodeId = NodeId(0);
@@ -55,6 +58,10 @@ impl RoomState {
     }
 
     fn may_publish(&self, role: Role, record: &Record) -> bool {
+        let symptoms = record.body.symptoms();
+        if symptoms.len() > MAX_SYMPTOMS || symptoms.iter().any(|symptom| role != Role::Node(symptom.node)) {
+            return false;
+        }
         match role {
             Role::Node(node) => record.id.origin == node && record.node == Some(node),
             // The host also publishes the records of tabs, which are not in the room.
@@ -121,6 +128,9 @@ impl RoomState {
             record = Record { node: record.node, ..self.new_record(record.at, record.body) };
         }
         self.stream.push(&record, now);
+        for symptom in record.body.symptoms() {
+            self.symptoms.insert(symptom.clone());
+        }
         match record.body {
             _ if record.id.origin != RELAY => {}
             Body::Reporting(Reporting::Punctual) => drop(self.lasting_records.remove(&record.node)),
@@ -187,6 +197,12 @@ impl Feed for RoomState {
 
     fn header(&self) -> Option<Body> {
         self.cluster.as_ref().map(|cluster| Body::Began(stream_start(cluster)))
+    }
+
+    fn symptoms_since(&self, time: Option<Time>) -> Vec<Symptom> {
+        let unix_us =
+            time.map_or(0, |time| self.clock.epoch_unix_us().saturating_add(time.0).saturating_sub(SYMPTOM_DELAY.0));
+        self.symptoms.list().iter().filter(|symptom| symptom.end_unix_us() >= unix_us).cloned().collect()
     }
 
     fn request_round(&mut self) {

@@ -37,6 +37,10 @@ impl Feed for TestRoom {
         }))
     }
 
+    fn symptoms_since(&self, _: Option<Time>) -> Vec<Symptom> {
+        Vec::new()
+    }
+
     fn request_round(&mut self) {
         self.requested_round = self.requested_round.or(self.stream.begin_round(self.now));
     }

@@ -3,6 +3,7 @@
 mod clocks;
 mod disks;
 mod harness;
+mod incidents;
 mod network;
 mod nodes;
 mod operator;

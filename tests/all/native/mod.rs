@@ -4,6 +4,7 @@
 
 mod chaos;
 mod faults;
+mod incidents;
 mod operations;
 mod shipped;
 mod verifying;

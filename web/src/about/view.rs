@@ -25,7 +25,7 @@ pub struct Props {
     /// The name of the trace file, if the run comes from one.
     pub file: Option<String>,
     /// Callback for files that the user opens.
-    pub on_file: Callback<web_sys::File>,
+    pub on_file: Callback<Vec<web_sys::File>>,
     /// The run that is being computed.
     pub computing: Option<Computing>,
     /// The scenario as TOML; empty for a live cluster.
@@ -73,12 +73,7 @@ pub fn about_panel(props: &Props) -> Html {
 /// Renders the file input for traces, which can also be dropped anywhere. `laboratory/start.js` sends other files to
 /// `analysis.html`.
 fn file_input(props: &Props) -> Html {
-    let on_file = props.on_file.clone();
-    let on_file_chosen = Callback::from(move |event: Event| {
-        if let Some(file) = js::files::take_chosen_file(&event) {
-            on_file.emit(file);
-        }
-    });
+    let on_file_chosen = js::files::on_chosen(&props.on_file);
     html! {
         <label class="open-file">{ text::OPEN_FILE }<input type="file" multiple=true data-testid="open-file" onchange={on_file_chosen} /></label>
     }

@@ -5,7 +5,9 @@
 //! do between the page and its worker.
 
 use quorumscope_core::record::Record;
+use quorumscope_lab::trace::symptoms::ClusterSymptoms;
 use quorumscope_lab::trace::{self, Header};
+use quorumscope_view::incidents::records::to_records;
 use quorumscope_view::timeline::EncodedRecords;
 use wasm_bindgen::prelude::*;
 
@@ -66,6 +68,45 @@ impl TraceReader {
         let record = self.reader.read_line(&self.partial_line).map_err(|error| error.to_string());
         self.partial_line.clear();
         record
+    }
+}
+
+/// Combines the files in which nodes keep their symptoms.
+#[wasm_bindgen]
+#[derive(Default)]
+pub struct SymptomReader {
+    cluster: ClusterSymptoms,
+}
+
+#[wasm_bindgen]
+impl SymptomReader {
+    /// A reader without files.
+    #[wasm_bindgen(constructor)]
+    #[must_use]
+    pub fn new() -> Self {
+        Self::default()
+    }
+
+    /// Adds one node's file.
+    ///
+    /// # Errors
+    /// The file is unusable. The message names it.
+    pub fn read(&mut self, name: &str, bytes: &[u8]) -> Result<(), String> {
+        self.cluster.add_file(bytes).map_err(|error| format!("{name}: {error}."))
+    }
+
+    /// The run that the files describe, encoded with postcard.
+    ///
+    /// # Errors
+    /// The records cannot be encoded.
+    pub fn records(&self) -> Result<Vec<u8>, String> {
+        postcard::to_allocvec(&to_records(&self.cluster)).map_err(|error| error.to_string())
+    }
+
+    /// What the files lack, as sentences.
+    #[must_use]
+    pub fn caveats(&self) -> String {
+        self.cluster.caveats().join(" ")
     }
 }
 

@@ -244,7 +244,7 @@ pub struct ListProps {
     /// The ids of the solved challenges, separated by spaces.
     pub solved: String,
     /// Callback for files that the user opens.
-    pub on_file: Callback<web_sys::File>,
+    pub on_file: Callback<Vec<web_sys::File>>,
 }
 
 /// Renders all built-in challenges, and marks the solved ones.
@@ -261,12 +261,7 @@ pub fn list(props: &ListProps) -> Html {
         }
     };
     let solved = challenges::all().filter(|challenge| is_solved(&props.solved, challenge)).count();
-    let on_file = props.on_file.clone();
-    let on_file_chosen = Callback::from(move |event: Event| {
-        if let Some(file) = js::files::take_chosen_file(&event) {
-            on_file.emit(file);
-        }
-    });
+    let on_file_chosen = js::files::on_chosen(&props.on_file);
     html! {
         <>
             <div class="place"><h1>{ text::CHALLENGES }</h1>

@@ -3,32 +3,40 @@
 use wasm_bindgen::JsCast as _;
 use wasm_bindgen::prelude::*;
 use wasm_bindgen_futures::JsFuture;
-use web_sys::{Blob, DragEvent, Event, File, HtmlAnchorElement, HtmlInputElement, Url};
+use web_sys::{Blob, DragEvent, Event, File, FileList, HtmlAnchorElement, HtmlInputElement, Url};
+use yew::Callback;
 
 use super::window;
 
-/// Calls back with every file that is dropped anywhere on the page, for as long as the page lives.
-pub fn watch_drops(callback: impl Fn(File) + 'static) {
+/// Calls back with the files that are dropped anywhere on the page, for as long as the page lives.
+pub fn watch_drops(callback: impl Fn(Vec<File>) + 'static) {
     let Some(window) = window() else { return };
     // Unless both events are cancelled, the browser replaces the page with the dropped file.
     let on_drag_over = Closure::<dyn FnMut(DragEvent)>::new(|event: DragEvent| event.prevent_default()).into_js_value();
     let on_drop = Closure::<dyn FnMut(DragEvent)>::new(move |event: DragEvent| {
         event.prevent_default();
-        if let Some(file) = event.data_transfer().and_then(|transfer| transfer.files()?.get(0)) {
-            callback(file);
-        }
+        callback(to_vec(event.data_transfer().and_then(|transfer| transfer.files())));
     });
     // Without these listeners files are opened by the button alone.
     let _ = window.add_event_listener_with_callback("dragover", on_drag_over.unchecked_ref());
     let _ = window.add_event_listener_with_callback("drop", on_drop.into_js_value().unchecked_ref());
 }
 
-/// The file chosen in the event's input field. Resets the field, so that the same file can be chosen again.
-pub fn take_chosen_file(event: &Event) -> Option<File> {
-    let field = event.target()?.dyn_into::<HtmlInputElement>().ok()?;
-    let file = field.files()?.get(0);
-    field.set_value("");
-    file
+/// A handler for a file field that passes the chosen files on. It resets the field, so that they can be chosen again.
+#[must_use]
+pub fn on_chosen(on_files: &Callback<Vec<File>>) -> Callback<Event> {
+    on_files.reform(|event: Event| {
+        let Some(field) = event.target().and_then(|target| target.dyn_into::<HtmlInputElement>().ok()) else {
+            return Vec::new();
+        };
+        let files = to_vec(field.files());
+        field.set_value("");
+        files
+    })
+}
+
+fn to_vec(files: Option<FileList>) -> Vec<File> {
+    (0..).map_while(|index| files.as_ref()?.get(index)).collect()
 }
 
 /// The text of a file.

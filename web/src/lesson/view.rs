@@ -133,7 +133,7 @@ pub struct ListProps {
     /// The search text and the highlighted result, while the search is open.
     pub search: Option<(String, usize)>,
     /// Callback for files that the user opens.
-    pub on_file: Callback<web_sys::File>,
+    pub on_file: Callback<Vec<web_sys::File>>,
     /// Callback that dispatches actions to the model.
     pub on_action: Callback<Action>,
 }
@@ -152,12 +152,7 @@ pub fn list(props: &ListProps) -> Html {
             </button></li>
         }
     };
-    let on_file = props.on_file.clone();
-    let on_file_chosen = Callback::from(move |event: Event| {
-        if let Some(file) = js::files::take_chosen_file(&event) {
-            on_file.emit(file);
-        }
-    });
+    let on_file_chosen = js::files::on_chosen(&props.on_file);
     html! {
         <>
             <div class="place"><h1>{ text::LESSONS }</h1>

@@ -7,7 +7,7 @@ use core::ops::Range;
 use std::sync::Arc;
 
 use quorumscope_core::entry::EntryKind;
-use quorumscope_core::record::{Body, Names, Record, Segments};
+use quorumscope_core::record::{Body, Names, Record, Segments, SymptomLog};
 use quorumscope_core::types::{LogIndex, NodeId, Term, Time};
 use quorumscope_figure::pacing::StepCache;
 use quorumscope_lab::protocols::ProtocolName;
@@ -16,6 +16,7 @@ use quorumscope_view::View;
 use quorumscope_view::captions::{Caption, Conditions, Episode, Narrator};
 use quorumscope_view::causes::committed::{CommitSupport, commit_support};
 use quorumscope_view::chart::{Chart, Charts};
+use quorumscope_view::incidents::{Incident, find_incidents};
 use quorumscope_view::lanes::Lanes;
 use quorumscope_view::machine_state::MAX_REPLAYED_INDEX;
 use quorumscope_view::timeline::{EncodedRecords, Mark, MarkKind, Observer, TermBand, Timeline};
@@ -39,6 +40,10 @@ pub struct Cursor {
     /// The marks for which `step_cache` is valid.
     pub(crate) steps_key: Shared<Marks>,
     gaps: Gaps,
+    /// The nodes' symptoms, which outlast their records.
+    pub(crate) symptoms: SymptomLog,
+    /// The incidents that they show, oldest first.
+    pub(crate) incidents: Shared<Vec<Incident>>,
     /// The segments of a live stream.
     pub(crate) segments: Segments,
     /// The descriptions of some marks, by their position in the run.
@@ -160,6 +165,8 @@ impl Default for Cursor {
             step_cache: StepCache::default(),
             steps_key: Shared::default(),
             gaps: Gaps::default(),
+            symptoms: SymptomLog::default(),
+            incidents: Shared::default(),
             segments: Segments::default(),
             mark_words: Vec::new(),
             described_until: 0,
@@ -191,6 +198,8 @@ impl Cursor {
         self.timeline = Timeline::compressed();
         self.narrator = Narrator::default();
         self.gaps = Gaps::default();
+        self.symptoms = SymptomLog::default();
+        self.incidents = Shared::default();
         self.segments = Segments::default();
         self.mark_words.clear();
         self.described_until = 0;
@@ -234,12 +243,19 @@ impl Cursor {
     }
 
     fn push_with(&mut self, known_until: Time, push: impl FnOnce(&mut Timeline, &mut Observer<'_>)) {
+        let mut has_new_symptom = false;
         push(&mut self.timeline, &mut |position, record, view| {
+            for symptom in record.body.symptoms() {
+                has_new_symptom |= self.symptoms.insert(symptom.clone());
+            }
             self.narrator.observe(position, record, view);
             self.gaps.observe(record);
             self.segments.observe(record);
             remember_entries(&mut self.written_entries, record);
         });
+        if has_new_symptom {
+            self.incidents = Shared::new(find_incidents(self.symptoms.list(), self.timeline.names()));
+        }
         self.narrator.forget_before(self.timeline.dropped());
         self.known_until = self.known_until.max(Micros::from(known_until));
         self.refresh_marks();
@@ -300,6 +316,8 @@ impl Cursor {
             written_entries: self.written_entries.clone(),
             narrator: self.narrator.clone(),
             segments: self.segments.clone(),
+            symptoms: self.symptoms.clone(),
+            incidents: self.incidents.clone(),
             mark_words: self.mark_words.clone(),
             ..Self::default()
         };

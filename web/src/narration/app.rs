@@ -8,7 +8,7 @@ use yew::prelude::*;
 
 use super::model::Narration;
 use super::text;
-use super::view::{self, CaptionProps, EpisodesProps};
+use super::view::{self, CaptionProps, EpisodesProps, IncidentsProps};
 use crate::app::App;
 use crate::glossary::view::with_tooltips;
 use crate::model::selection::Tool;
@@ -20,7 +20,7 @@ impl App {
     /// The caption below the picture, with the note and the notice.
     pub(crate) fn caption(&self) -> Html {
         let model = &self.model;
-        let has_episodes = !model.run().narration.episodes.is_empty();
+        let has_episodes = !model.run().narration.episodes.is_empty() || !model.run().cursor.incidents.is_empty();
         html! {
             <div class="caption narrated">
                 { self.docked_menu() }
@@ -67,12 +67,25 @@ impl App {
         let Narration { caption, episodes, begun_count, .. } = &self.model.run().narration;
         let props =
             EpisodesProps { episodes: episodes.clone(), begun_count: *begun_count, on_action: self.on_action.clone() };
+        let cursor = &self.model.run().cursor;
+        let incident_count = cursor.incidents.len();
+        let incidents = IncidentsProps {
+            incidents: cursor.incidents.clone(),
+            start_unix_us: cursor.timeline.end_view().start_unix_us.unwrap_or(0),
+            gaps: cursor.marks.gaps.clone(),
+            first_time: cursor.timeline.start_time(),
+            on_action: self.on_action.clone(),
+        };
         let has_rule = self.model.home().is_some() && self.viewport().is_phone();
         html! {
             <div class="what-happened">
-                <button popovertarget="episodes" data-testid="what-happened">{ text::EPISODES }</button>
+                <button popovertarget="episodes" data-testid="what-happened">
+                    { text::EPISODES }
+                    if incident_count > 0 { <span class="incident-count">{ text::incident_count(incident_count) }</span> }
+                </button>
                 <div id="episodes" popover="auto" role="group" aria-label={text::EPISODES}>
-                    if episodes.is_empty() { <p>{ text::NO_EPISODES }</p> } else { { memoized(props, view::episode_list) } }
+                    if incident_count > 0 { { memoized(incidents, view::incident_list) } }
+                    if !episodes.is_empty() { { memoized(props, view::episode_list) } } else if incident_count == 0 { <p>{ text::NO_EPISODES }</p> }
                     if has_rule { { view::rule_button(caption, &self.on_action) } }
                 </div>
             </div>

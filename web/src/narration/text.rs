@@ -14,3 +14,11 @@ pub const EPISODES: &str = "What happened";
 pub const NO_EPISODES: &str = "No fault, election or snapshot so far.";
 /// The note below the list.
 pub const REPLAY_HINT: &str = "Select a line to see it again.";
+/// The heading of the faults that real nodes have observed.
+pub const INCIDENTS: &str = "Incidents, newest first (UTC)";
+
+/// The number beside [`EPISODES`].
+#[must_use]
+pub fn incident_count(count: usize) -> String {
+    if count == 1 { " (1 incident)".into() } else { format!(" ({count} incidents)") }
+}

@@ -1,12 +1,15 @@
 //! The narrator's parts: the strip of phases, the caption and the list of episodes.
 
+use quorumscope_core::types::Time;
 use quorumscope_figure::glossary;
 use quorumscope_view::captions::{Caption, Episode, Topic};
+use quorumscope_view::incidents::Incident;
 use yew::prelude::*;
 
 use super::model::NarrationAction;
 use super::text;
 use crate::glossary::view::with_tooltips;
+use crate::js;
 use crate::model::Action;
 use crate::parts::click_handler;
 use crate::shared::Shared;
@@ -88,6 +91,45 @@ pub fn episode_list(EpisodesProps { episodes, begun_count, on_action }: &Episode
         <div class="episodes">
             <ol>{ for episodes.iter().enumerate().map(item) }</ol>
             <small>{ text::REPLAY_HINT }</small>
+        </div>
+    }
+}
+
+/// The props of [`incident_list`].
+#[derive(PartialEq)]
+pub struct IncidentsProps {
+    /// The incidents, oldest first.
+    pub incidents: Shared<Vec<Incident>>,
+    /// The wall clock at the run's time 0, in microseconds since the Unix epoch.
+    pub start_unix_us: u64,
+    /// The time of the first record.
+    pub first_time: Time,
+    /// The later periods without records.
+    pub gaps: Vec<(Time, Time)>,
+    /// Callback that dispatches actions to the model.
+    pub on_action: Callback<Action>,
+}
+
+/// Renders each incident with its time of day. One whose records are known is a button that replays it.
+pub fn incident_list(
+    IncidentsProps { incidents, start_unix_us, first_time, gaps, on_action }: &IncidentsProps,
+) -> Html {
+    let item = |incident: &Incident| {
+        let content = html! { <><time>{ js::format_date(incident.unix_us) }</time>{ " " }{ &incident.text }{ "." }</> };
+        let is_recorded = |at: &Time| at >= first_time && !gaps.iter().any(|(start, end)| (start..end).contains(&at));
+        let line = match incident.unix_us.checked_sub(*start_unix_us).map(Time).filter(is_recorded) {
+            Some(at) => {
+                let onclick = close_menus_and_dispatch(on_action, Action::Narration(NarrationAction::Replay(at)));
+                html! { <button {onclick}>{ content }</button> }
+            }
+            None => html! { <p tabindex="0">{ content }</p> },
+        };
+        html! { <li data-testid="incident">{ line }</li> }
+    };
+    html! {
+        <div class="episodes incidents">
+            <small>{ text::INCIDENTS }</small>
+            <ol>{ for incidents.iter().rev().map(item) }</ol>
         </div>
     }
 }

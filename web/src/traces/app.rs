@@ -1,5 +1,6 @@
 //! Opens and saves trace files, and opens lessons and scenarios.
 
+use quorumscope_core::record::SymptomFileHeader;
 use wasm_bindgen_futures::spawn_local;
 use web_sys::File;
 use yew::prelude::*;
@@ -30,8 +31,9 @@ pub struct ReadId {
 }
 
 impl App {
-    /// Reads a file that the user has supplied.
-    pub(crate) fn read_file(&mut self, context: &Context<Self>, file: File) {
+    /// Reads the files of symptoms that the user has supplied, or else the first file.
+    pub(crate) fn read_files(&mut self, context: &Context<Self>, mut files: Vec<File>) {
+        let Some(file) = files.first().cloned() else { return };
         if self.model.run().is_live() {
             return self.notify(notice::text::NO_FILES_WHILE_LIVE.into(), true);
         }
@@ -55,6 +57,20 @@ impl App {
         self.read_count = self.read_count.wrapping_add(1);
         let link = context.link().clone();
         let id = self.current_read_id();
+        files.retain(|file| file.name().ends_with(SymptomFileHeader::EXTENSION));
+        if !files.is_empty() {
+            let on_action = self.on_action.clone();
+            return spawn_local(async move {
+                let trace = Trace::new(Vec::from_iter(files.iter().map(File::name)).join(", "));
+                let growing_trace = trace.clone();
+                let result = source::read_symptoms(files, move |records| growing_trace.push(records)).await;
+                let caveats = result.clone().unwrap_or_default();
+                link.send_message(Message::FileRead(id, result.map(|_| trace)));
+                if !caveats.is_empty() {
+                    on_action.emit(info_notice(caveats));
+                }
+            });
+        }
         spawn_local(async move {
             let mut trace = Trace::new(file.name());
             let growing_trace = trace.clone();

@@ -22,6 +22,9 @@ const MAX_BYTES: f64 = 4e9;
 extern "C" {
     #[wasm_bindgen(catch)]
     async fn read(file: &File, on_records: &Closure<dyn FnMut(Vec<u8>)>) -> Result<JsValue, JsValue>;
+    #[wasm_bindgen(catch, js_name = readSymptoms)]
+    async fn read_symptom_files(files: Vec<File>, on_records: &Closure<dyn FnMut(Vec<u8>)>)
+    -> Result<JsValue, JsValue>;
     #[wasm_bindgen(catch)]
     async fn write(
         protocol: &str,
@@ -55,6 +58,21 @@ pub async fn read_trace(file: &File, mut on_records: impl FnMut(Vec<Record>) + '
     match decoding_error.take() {
         Some(error) => Err(format!("{}: {error}.", file.name())),
         None => Ok(scenario.as_string().unwrap_or_default()),
+    }
+}
+
+/// Passes the run that several nodes' symptoms describe to `on_records`. Returns what the files lack, which may be empty.
+///
+/// # Errors
+/// The first unusable file, or a failure to fetch the module.
+pub async fn read_symptoms(
+    files: Vec<File>,
+    mut on_records: impl FnMut(Vec<Record>) + 'static,
+) -> Result<String, String> {
+    let on_bytes = Closure::new(move |bytes: Vec<u8>| on_records(postcard::from_bytes(&bytes).unwrap_or_default()));
+    match read_symptom_files(files, &on_bytes).await {
+        Ok(caveats) => Ok(caveats.as_string().unwrap_or_default()),
+        Err(error) => Err(error.as_string().unwrap_or_else(|| load_error_notice(&error).into())),
     }
 }
 

@@ -20,7 +20,7 @@ function startWorker() {
   }
 }
 
-/** Forwards files to analysis.html, except one trace, lesson or scenario. Off in live mode, to keep the recording. */
+/** Forwards files to analysis.html, except symptoms or one trace, lesson or scenario. Off while live, to keep the run. */
 function watchFiles() {
   /** @type {DragEvent | undefined} */
   let redispatched;
@@ -34,7 +34,8 @@ function watchFiles() {
   const divert = (event) => {
     const source = /** @type {Partial<DataTransfer & HTMLInputElement>} */ (event.dataTransfer ?? event.target);
     const files = [...(source.files ?? [])];
-    const isOurs = files.length === 1 && /\.(qs-trace|toml)$/.test(files[0].name);
+    const hasSymptoms = files.some((file) => file.name.endsWith(".qs-symptoms"));
+    const isOurs = hasSymptoms || (files.length === 1 && /\.(qs-trace|toml)$/.test(files[0].name));
     if (files.length === 0 || isOurs || event === redispatched || document.querySelector(".bar .live")) return;
     event.preventDefault();
     event.stopImmediatePropagation();

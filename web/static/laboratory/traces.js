@@ -62,6 +62,31 @@ export const read = (file, onRecords) =>
     }
   });
 
+/** A node writes less than a tenth of this. */
+const MAX_SYMPTOM_BYTES = 4 << 20;
+
+/**
+ * Passes the encoded run that the nodes' files of symptoms describe to `onRecords`, and returns what the files lack.
+ *
+ * @param {File[]} files
+ * @param {(records: Uint8Array) => void} onRecords
+ */
+export const readSymptoms = (files, onRecords) =>
+  withModule(async (traces) => {
+    const reader = new traces.SymptomReader();
+    try {
+      for (const file of files) {
+        const reading = file.slice(0, MAX_SYMPTOM_BYTES).arrayBuffer();
+        const bytes = await reading.catch(() => Promise.reject(`${file.name}: the browser cannot read it.`));
+        reader.read(file.name, new Uint8Array(bytes));
+      }
+      onRecords(reader.records());
+      return reader.caveats();
+    } finally {
+      reader.free();
+    }
+  });
+
 /** The page draws after writing for this long. */
 const WRITE_SLICE_MS = 30;
 

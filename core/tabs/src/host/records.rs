@@ -129,6 +129,8 @@ fn is_own_record(record: &Record, tab: NodeId) -> bool {
             | Body::Roster(_)
             | Body::SegmentBegan { .. }
             | Body::Reporting(_)
+            | Body::Symptom(_)
+            | Body::PastSymptoms(_)
             | Body::LinksCut { .. }
             | Body::Decided { .. }
             | Body::Violated { .. }

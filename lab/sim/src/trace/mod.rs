@@ -4,6 +4,8 @@
 //! The reader checks that IDs increase, that references point backward, that time never decreases, and that the count
 //! and digest match the header. Every error has a line number.
 
+pub mod symptoms;
+
 use core::hash::Hasher as _;
 use litemap::LiteMap;
 

@@ -81,6 +81,8 @@ pub(super) struct PeerLink {
     is_ping_due: AtomicBool,
     /// Set while a payload waits for the owner's inbox. Silence is then not the peer's fault.
     is_delivering: AtomicBool,
+    /// The microseconds from `opened_at` until the last message arrived.
+    last_arrival_us: AtomicU64,
     /// The total size of all payloads that were queued.
     pushed_bytes: AtomicU64,
     /// The total size of the payloads that the peer is known to have received.
@@ -156,6 +158,7 @@ impl PeerLink {
             close_requested: Notify::new(),
             is_ping_due: AtomicBool::new(false),
             is_delivering: AtomicBool::new(false),
+            last_arrival_us: AtomicU64::new(0),
             pushed_bytes: AtomicU64::new(0),
             confirmed_bytes: AtomicU64::new(0),
         }
@@ -181,6 +184,14 @@ impl PeerLink {
     /// Whether a new payload may have to wait for more than [`BACKLOG_BYTES`].
     pub(super) fn has_backlog(&self) -> bool {
         self.pushed_bytes.load(Relaxed).saturating_sub(self.confirmed_bytes.load(Relaxed)) > BACKLOG_BYTES
+    }
+
+    /// The time since the last message, or since the peer has closed the connection.
+    pub(super) fn silence(&self) -> Duration {
+        if self.is_delivering.load(Relaxed) {
+            return Duration::ZERO;
+        }
+        self.opened_at.elapsed().saturating_sub(Duration::from_micros(self.last_arrival_us.load(Relaxed)))
     }
 
     pub(super) fn ping(&self) {
@@ -306,7 +317,9 @@ impl PeerLink {
         clock: &SharedClock,
     ) -> String {
         loop {
-            match stream.next().await {
+            let message = stream.next().await;
+            self.last_arrival_us.store(self.opened_at.elapsed().as_micros() as u64, Relaxed);
+            match message {
                 Some(Ok(Message::Binary(payload))) => {
                     let mut delivery = pin!(deliver(inbox, from, payload));
                     if delivery.as_mut().now_or_never().is_none() {

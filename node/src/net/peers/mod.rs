@@ -87,6 +87,16 @@ pub(crate) struct WeakPeers {
     tasks: Weak<JoinSet<()>>,
 }
 
+/// How well a node hears one of its peers.
+pub(crate) struct Contact {
+    pub(crate) peer: NodeId,
+    pub(crate) is_connected: bool,
+    /// The time since anything has arrived from the peer. `None` if it has never connected.
+    pub(crate) silence: Option<Duration>,
+    /// The number of times that the connection has closed.
+    pub(crate) disconnects: u32,
+}
+
 /// The status of one peer.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PeerInfo {
@@ -268,6 +278,10 @@ impl Peers {
     #[must_use]
     pub fn list(&self) -> Vec<PeerInfo> {
         self.shared.table().list()
+    }
+
+    pub(crate) fn contacts(&self) -> Vec<Contact> {
+        self.shared.table().contacts()
     }
 
     /// Takes the DER certificates that peers have presented since the last call.

@@ -12,7 +12,7 @@ use tokio::sync::Notify;
 
 use super::hello::Hello;
 use super::link::PeerLink;
-use super::{Lane, PeerInfo};
+use super::{Contact, Lane, PeerInfo};
 use crate::setup::config::ReplicaConfig;
 use crate::storage::loss::{Loss, LostEntries};
 use crate::storage::peer_records::{PeerRecords, StoreClaim};
@@ -41,6 +41,10 @@ struct Peer {
     loss_report: Option<Loss>,
     /// The most recently accepted process of this peer. Only that process has links.
     process: u64,
+    /// When a link that is now closed has last carried something from the peer.
+    last_heard: Option<Instant>,
+    /// The number of times that the last main link has closed.
+    disconnects: u32,
     log_budget: LogBudget,
 }
 
@@ -126,6 +130,15 @@ impl PeerTable {
             ..peer.info.clone()
         };
         self.peers.iter().map(info).collect()
+    }
+
+    pub(super) fn contacts(&self) -> Vec<Contact> {
+        let contact = |(node, peer): (&NodeId, &Peer)| {
+            let links = peer.main.links.iter().chain(&peer.express.links).flatten();
+            let silence = links.map(|link| link.silence()).chain(peer.last_heard.map(|time| time.elapsed())).min();
+            Contact { peer: *node, is_connected: peer.active_link().is_some(), silence, disconnects: peer.disconnects }
+        };
+        self.peers.iter().map(contact).collect()
     }
 
     pub(super) fn api_url_of(&self, node: NodeId) -> Option<String> {
@@ -217,6 +230,10 @@ impl PeerTable {
         let Some(slot) = links.iter().position(holds_link) else { return };
         links[slot] = None;
         peer.lane_mut(lane).changes += 1;
+        peer.last_heard = peer.last_heard.max(Instant::now().checked_sub(link.silence()));
+        if lane == Lane::Main && peer.active_link().is_none() {
+            peer.disconnects = peer.disconnects.saturating_add(1);
+        }
         if lane == Lane::Main && peer.active_link().is_none() && peer.log_budget.try_spend() {
             tracing::warn!(peer = %node, reason, "peer disconnected");
         }
@@ -270,6 +287,7 @@ impl Peer {
     fn close_links(&mut self) {
         for slot in self.main.links.iter_mut().chain(&mut self.express.links) {
             if let Some(link) = slot.take() {
+                self.last_heard = self.last_heard.max(Instant::now().checked_sub(link.silence()));
                 link.close();
             }
         }

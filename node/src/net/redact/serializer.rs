@@ -12,8 +12,8 @@ use super::{PublishedHashes, blank, redact_payload, redact_result};
 
 const HASH_BYTES: usize = size_of::<Hash256>();
 
-/// The fields whose text a node writes itself: a notice, the replaced fault, and the names of rules.
-const PUBLIC_TEXT_FIELDS: [&str; 3] = ["text", "fault", "evaluations"];
+/// The fields whose text is published: a notice, the replaced fault, the names of rules, and a slow command's label.
+const PUBLIC_TEXT_FIELDS: [&str; 4] = ["text", "fault", "evaluations", "label"];
 
 /// The bodies that contain the hash of their parent. It is published as zero there. Otherwise the hash of a redacted
 /// body would depend on all its ancestors, and so on when its node has connected to the relay.

@@ -6,6 +6,9 @@ use std::time::Duration;
 
 use quorumscope_core::driver::{EntryTimer, MachineLoad};
 use quorumscope_core::executor::{FrozenState, LiveApplier, StopReason};
+use quorumscope_core::machine::session::Payload;
+use quorumscope_core::machine::user::split_command;
+use quorumscope_core::record::{MachineCall, SymptomKind};
 use quorumscope_core::types::{LogIndex, MonoTime};
 use tokio::sync::Notify;
 
@@ -15,6 +18,7 @@ use super::{MachineThread, PANIC_REASON};
 use crate::os::lock;
 use crate::runtime::protocols::NativeProtocol;
 use crate::runtime::settings::time_delta;
+use crate::runtime::symptoms::SLOW;
 use crate::runtime::{Machine, Replica, StateCopy};
 
 /// Continues on the event loop with the result of a call.
@@ -179,6 +183,16 @@ impl<P: NativeProtocol> Replica<P> {
                     attached.entry_timer.record(batch.entries, time_delta(duration));
                 }
                 self.executor.on_batch_finished(batch, time_delta(duration));
+            }
+            Report::Slow(mut call, slowest) => {
+                if let MachineCall::Apply { index, label } = &mut call
+                    && let Some(entry) = self.executor.log().get(*index)
+                    && let Some(Payload::Command { command, .. }) = Payload::decode(entry.payload)
+                    && let Some((command_label, _)) = split_command(&command)
+                {
+                    command_label.clone_into(label);
+                }
+                self.observe_symptom(SymptomKind::SlowStateMachine { slowest, call }, slowest, SLOW);
             }
             Report::Returned(continuation) => {
                 if self.executor.stop_reason().is_none()

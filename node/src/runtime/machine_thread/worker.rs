@@ -6,12 +6,15 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 
 use quorumscope_core::executor::{FinishedBatch, LiveApplier, TaskQueue};
-use quorumscope_core::types::LogIndex;
+use quorumscope_core::record::MachineCall;
+use quorumscope_core::types::{LogIndex, TimeDelta};
 use tokio::sync::Notify;
 
 use super::summary::MachineSummary;
 use crate::os::lock;
 use crate::runtime::Machine;
+use crate::runtime::settings::time_delta;
+use crate::runtime::symptoms::SLOW;
 
 /// A batch ends with the first entry that finishes after this time, so that responses and reads wait no longer.
 const TIME_SLICE: Duration = Duration::from_millis(10);
@@ -25,6 +28,8 @@ pub(super) enum Report {
     Summary(MachineSummary),
     Batch(FinishedBatch<Machine>, Duration),
     Returned(Box<dyn Any + Send>),
+    /// A call has taken this long. Precedes its batch, and lacks the command's label.
+    Slow(MachineCall, TimeDelta),
 }
 
 #[derive(Default)]
@@ -186,8 +191,19 @@ impl Worker<'_> {
         let Some(link) = self.shared.event_loop.get() else { return self.shared.close() };
         let mut applier = link.applier;
         let deadline = start + TIME_SLICE;
-        let batch = self.tasks.run_batch(&mut self.machine, &mut applier, || Instant::now() >= deadline);
+        let mut last_entry_end = start;
+        let batch = self.tasks.run_batch(&mut self.machine, &mut applier, || {
+            last_entry_end = Instant::now();
+            last_entry_end >= deadline
+        });
         let duration = start.elapsed();
+        // The entries before the last one have all fitted into the time slice.
+        let call = match batch.applied {
+            _ if batch.has_restored() => MachineCall::Restore,
+            Some(index) if last_entry_end - start >= duration / 2 => MachineCall::Apply { index, label: String::new() },
+            Some(_) | None => MachineCall::Save,
+        };
+        self.report_if_slow(call, duration);
         let has_failed = batch.has_failed;
         self.batch_time += duration;
         self.applied = batch.applied.or(self.applied);
@@ -200,8 +216,17 @@ impl Worker<'_> {
     fn run_call(&mut self, call: Call, start: Instant) {
         let applied_at_startup = self.shared.event_loop.get().map_or(LogIndex::ZERO, |link| link.applied);
         let returned = call(&mut self.machine, self.applied.unwrap_or(applied_at_startup));
-        self.call_time += start.elapsed();
+        let duration = start.elapsed();
+        self.call_time += duration;
+        // Only the node's own calls return a value to the event loop, and they copy the state.
+        self.report_if_slow(if returned.is_some() { MachineCall::Save } else { MachineCall::Read }, duration);
         self.send_report(returned.map(Report::Returned));
+    }
+
+    fn report_if_slow(&self, call: MachineCall, duration: Duration) {
+        if time_delta(duration) >= SLOW && self.shared.event_loop.get().is_some() {
+            lock(&self.shared.queues).reports.push(Report::Slow(call, time_delta(duration)));
+        }
     }
 
     /// Sends `report` to the event loop, preceded by the summary if that has changed.

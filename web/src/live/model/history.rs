@@ -68,7 +68,10 @@ impl StreamClock {
     /// causes such flights, because it gives a late record the time of its predecessor.
     fn adjust_time(&mut self, record: &mut Record) {
         // A gap starts at the previous record, whose time the relay may have evicted.
-        if !matches!(record.body, Body::Gap { .. }) || record.node.is_some() || self.latest_time == Time(0) {
+        if !matches!(record.body, Body::Gap { .. } | Body::PastSymptoms(_))
+            || record.node.is_some()
+            || self.latest_time == Time(0)
+        {
             self.latest_time = self.latest_time.max(record.at);
         }
         if matches!(record.body, Body::Departed { .. } | Body::RequestSent { .. }) {

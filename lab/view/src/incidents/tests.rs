@@ -1,0 +1,174 @@
+//! Tests of the causes that are named for given symptoms. `tests/all/live/incidents.rs` plants real faults.
+
+use quorumscope_core::record::{MachineCall, SymptomLog};
+use quorumscope_core::rng::Rng;
+use quorumscope_core::types::{LogIndex, Time};
+use quorumscope_lab::state::Liveness;
+use quorumscope_lab::trace::symptoms::ClusterSymptoms;
+
+use super::*;
+use crate::timeline::Timeline;
+
+/// A node, a start and a duration in milliseconds, and a kind.
+type Row = (u32, u64, u64, SymptomKind);
+
+fn silence(peer: u32) -> SymptomKind {
+    SymptomKind::Silence { peer: NodeId(peer) }
+}
+
+fn new_leader(old: u32, new: u32) -> SymptomKind {
+    SymptomKind::NewLeader { old: Some(NodeId(old)), new: NodeId(new), term: Term(2) }
+}
+
+fn requests(millis: u64, failed: u32) -> SymptomKind {
+    SymptomKind::SlowRequests { slowest: TimeDelta::from_millis(millis), failed }
+}
+
+fn log_of(rows: &[Row]) -> SymptomLog {
+    let mut log = SymptomLog::default();
+    let starts = [1, 2, 3].map(|node| (node, 1_000, 0, SymptomKind::Started));
+    for (node, start, millis, kind) in starts.iter().chain(rows).cloned() {
+        let duration = TimeDelta::from_millis(millis);
+        log.insert(Symptom { node: NodeId(node), unix_us: start * 1_000, duration, is_ongoing: false, kind });
+    }
+    log
+}
+
+fn texts(rows: &[Row]) -> Vec<String> {
+    let incidents = find_incidents(log_of(rows).list(), Names::NONE);
+    incidents.iter().map(|incident| incident.text.replace('\u{a0}', " ")).collect()
+}
+
+/// What n2 and n3 observe if their leader n1 falls silent, whatever the reason.
+fn silent_leader(more: &[Row]) -> Vec<Row> {
+    let mut rows = vec![
+        (2, 60_000, 8_300, silence(1)),
+        (3, 59_500, 8_800, silence(1)),
+        (2, 60_200, 100, new_leader(1, 3)),
+        (3, 60_200, 100, new_leader(1, 3)),
+        (2, 60_000, 2_100, requests(2_100, 0)),
+    ];
+    rows.extend_from_slice(more);
+    rows
+}
+
+#[test]
+fn healthy_cluster_has_no_incident() {
+    assert_eq!(texts(&[(1, 90_000, 0, SymptomKind::ShutDown)]), [""; 0]);
+}
+
+#[test]
+fn silent_leader_is_explained_by_its_own_symptoms() {
+    let late_news = (1, 68_300, 0, new_leader(1, 3));
+    for (own, cause) in [
+        (vec![(1, 60_000, 8_200, SymptomKind::Paused), late_news.clone()], "n1 did not run for 8.2 s"),
+        (vec![(1, 60_000, 8_200, SymptomKind::Blocked)], "The event loop of n1 was blocked for 8.2 s"),
+        (vec![(1, 68_100, 0, SymptomKind::Started)], "n1 was down for 8.1 s"),
+        (
+            vec![
+                (1, 59_900, 0, SymptomKind::ShutDown),
+                (1, 59_900, 0, SymptomKind::Transfer),
+                (1, 68_100, 0, SymptomKind::Started),
+            ],
+            "n1 was shut down for 8.1 s",
+        ),
+        (
+            vec![(1, 60_000, 8_400, silence(2)), (1, 60_000, 8_400, silence(3)), late_news],
+            "n1 was cut off from n2 and n3 for 8.3 s",
+        ),
+        (
+            vec![(1, 65_000, 3_300, silence(2)), (1, 65_000, 3_300, silence(3))],
+            "Messages from n1 did not reach n2 and n3 for 8.3 s",
+        ),
+        (vec![], "n2 and n3 heard nothing from n1 for 8.3 s (it may have crashed, paused or been cut off)"),
+    ] {
+        assert_eq!(texts(&silent_leader(&own)), [format!("{cause}, so n3 took over; requests waited up to 2.1 s")]);
+    }
+}
+
+#[test]
+fn two_faults_of_the_leader_are_both_named() {
+    let disk = SymptomKind::SlowDisk { slowest: TimeDelta::from_millis(700) };
+    let texts =
+        texts(&[(1, 50_000, 20_000, disk), (1, 60_000, 500, SymptomKind::Paused), (2, 60_300, 50, new_leader(1, 2))]);
+    assert_eq!(
+        texts[2],
+        "n2 took over from n1. The evidence fits several causes: n1 had a slow disk for 20.0 s, with waits of up to \
+         0.7 s; or n1 did not run for 0.5 s"
+    );
+}
+
+#[test]
+fn fault_of_a_follower_is_not_blamed_for_a_new_leader() {
+    let texts = texts(&[(3, 60_000, 900, SymptomKind::Paused), (2, 60_300, 50, new_leader(1, 2))]);
+    assert_eq!(texts, ["n3 did not run for 0.9 s", "n2 took over from n1. No node observed a fault of n1"]);
+}
+
+#[test]
+fn slow_command_is_one_incident_despite_an_old_outage() {
+    let call = MachineCall::Apply { index: LogIndex(142), label: "reprice".into() };
+    let apply = SymptomKind::SlowStateMachine { slowest: TimeDelta::from_secs(3), call };
+    let texts = texts(&[
+        (1, 10_000, 7_300_000, silence(3)),
+        (1, 600_000, 3_000, apply.clone()),
+        (2, 600_050, 3_000, apply),
+        (1, 600_000, 3_000, requests(3_000, 2)),
+    ]);
+    assert_eq!(
+        texts,
+        [
+            "n1 heard nothing from n3 for 2 h (it may have crashed, paused or been cut off)",
+            "n1 and n2 spent 3.0 s applying “reprice” (entry 142); requests waited up to 3.0 s; 2 requests failed"
+        ]
+    );
+}
+
+fn cluster_of(log: SymptomLog) -> ClusterSymptoms {
+    let nodes = [1, 2, 3].map(NodeId).to_vec();
+    ClusterSymptoms {
+        name: "bank".into(),
+        protocol: "raft".into(),
+        voters: nodes.clone(),
+        nodes,
+        log,
+        ..Default::default()
+    }
+}
+
+#[test]
+fn run_shows_the_pause_and_the_new_leader() {
+    let mut timeline = Timeline::new();
+    timeline.push(records::to_records(&cluster_of(log_of(&silent_leader(&[(1, 60_000, 8_200, SymptomKind::Paused)])))));
+    let view = timeline.view_at(timeline.position_at(Time(64_000_000)));
+    assert_eq!(view.nodes[&NodeId(1)].liveness, Liveness::Paused);
+    assert_eq!(view.nodes[&NodeId(2)].status.leader, Some(NodeId(3)));
+    assert_eq!(timeline.end_view().nodes[&NodeId(1)].liveness, Liveness::Up);
+}
+
+#[test]
+fn arbitrary_symptoms_cause_no_panic() {
+    let mut rng = Rng::new(1, 1);
+    for _ in 0..300 {
+        let mut log = SymptomLog::default();
+        for _ in 0..rng.below(20) {
+            let [node, peer] = [0; 2].map(|_| rng.below(4) as u32);
+            let [unix_us, micros] = [0; 2].map(|_| [0, rng.below(20_000_000), u64::MAX][rng.below(3) as usize]);
+            let kinds = [
+                silence(peer),
+                silence(peer),
+                new_leader(node, peer),
+                requests(1, u32::MAX),
+                SymptomKind::Paused,
+                SymptomKind::Started,
+                SymptomKind::ShutDown,
+                SymptomKind::SlowStateMachine { slowest: TimeDelta(micros), call: MachineCall::Read },
+                SymptomKind::Stall(Stall::NoQuorum),
+            ];
+            let kind = kinds[rng.below(kinds.len() as u64) as usize].clone();
+            let is_ongoing = rng.below(2) == 0;
+            log.insert(Symptom { node: NodeId(node), unix_us, duration: TimeDelta(micros), is_ongoing, kind });
+        }
+        assert!(find_incidents(log.list(), Names::NONE).iter().all(|incident| !incident.text.contains('{')));
+        assert!(records::to_records(&cluster_of(log)).is_sorted_by_key(|record| record.at));
+    }
+}

@@ -1,0 +1,65 @@
+//! An application's incident reaches a viewer that comes later than the relay, which comes later than a restart.
+
+use std::time::Duration;
+
+use quorumscope_core::record::{Names, SymptomLog};
+use quorumscope_node::testing::TestCluster;
+use quorumscope_node::{Context, ProtocolKind, Relay, StateMachine};
+use quorumscope_view::incidents::find_incidents;
+use serde::{Deserialize, Serialize};
+
+use super::harness::{ROOM, TestRelay, Watcher, test_tokens, with_timeout};
+
+#[derive(Default, Serialize, Deserialize)]
+struct Sleeper;
+
+impl StateMachine for Sleeper {
+    type Command = u64;
+    type Output = ();
+
+    fn apply(&mut self, millis: u64, _: &Context) {
+        std::thread::sleep(Duration::from_millis(millis));
+    }
+
+    fn label(millis: &u64) -> Option<String> {
+        Some(format!("sleep {millis}"))
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "runs nodes behind the relay"]
+async fn slow_command_is_named_although_no_relay_ran() {
+    for (protocol, node_count) in [(ProtocolKind::Raft, 3), (ProtocolKind::Pbft, 4)] {
+        let mut cluster = TestCluster::start(protocol, node_count, Sleeper::default).await.unwrap();
+        cluster.config_mut(0).relay = Some(Relay::new("ws://127.0.0.1:1/peer", test_tokens().node));
+        cluster.restart(0).await.unwrap();
+        let index = cluster.node(0).propose(1_000).await.unwrap().index;
+        cluster.node(1).wait_for_index(index).await.unwrap();
+        let file = cluster.config(1).node.data.join("n2.qs-symptoms");
+        with_timeout("the symptom is stored", async {
+            while !std::fs::read_to_string(&file).unwrap().contains("sleep 1000") {
+                tokio::time::sleep(Duration::from_millis(50)).await;
+            }
+        })
+        .await;
+
+        let relay = TestRelay::start_with(|relay| relay.watch_any(ROOM)).await;
+        let restart_us = std::time::UNIX_EPOCH.elapsed().unwrap().as_micros() as u64;
+        cluster.config_mut(1).relay = Some(Relay::new(relay.peer_url(), test_tokens().node));
+        cluster.restart(1).await.unwrap();
+
+        // The restarted node applies the command again, so only an earlier incident counts.
+        let expected = format!("applying “sleep 1000” (entry {index})");
+        let mut log = SymptomLog::default();
+        let mut viewer = Watcher::observer(&relay).await;
+        viewer
+            .wait_for_record("the incident", |record| {
+                for symptom in record.body.symptoms() {
+                    log.insert(symptom.clone());
+                }
+                let incidents = find_incidents(log.list(), Names::NONE);
+                incidents.iter().any(|incident| incident.unix_us < restart_us && incident.text.contains(&expected))
+            })
+            .await;
+    }
+}
