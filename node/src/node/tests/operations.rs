@@ -171,7 +171,13 @@ async fn leader_rejects_administration_by_non_voters() {
         let change = MembershipChange { add: vec![learner.id()], ..MembershipChange::default() };
         let administrator = leader.connection.administrator(None);
         let index = administrator.begin_change(&change).await.unwrap();
-        let (_, members) = administrator.complete_change(&change, index).await.unwrap();
+        let (_, members) = loop {
+            // On a busy machine, a queued change can outlast one wait.
+            match administrator.complete_change(&change, index).await {
+                Err(crate::runtime::admin::AdminError::Unconfirmed) if index.is_none() => {}
+                result => break result.unwrap(),
+            }
+        };
 
         let reason = "this node is not a voter; make the request on a voter";
         let denied = Err(Rejection::Membership(reason.into()).into());
