@@ -1,10 +1,10 @@
 //! The page's allocator, which counts the bytes in use.
 
-/// `talc` is faster and smaller than the default allocator.
+/// The default allocator, which takes the smallest hole that fits. With `talc`, which the other modules use, the memory of
+/// a live view grew to three times its contents.
 #[cfg(target_family = "wasm")]
 #[global_allocator]
-static ALLOCATOR: cap::Cap<talc::wasm::WasmDynamicTalc> =
-    cap::Cap::new(talc::wasm::new_wasm_dynamic_allocator(), usize::MAX);
+static ALLOCATOR: cap::Cap<std::alloc::System> = cap::Cap::new(std::alloc::System, usize::MAX);
 
 /// The number of bytes that are allocated now. Native builds do not count them, and return 0.
 #[must_use]

@@ -181,6 +181,8 @@ struct OpenBlock {
     record_count: usize,
     key_ranges: Vec<KeyRange>,
     bytes: Vec<u8>,
+    /// The output buffer of the compression.
+    compressed: Vec<u8>,
 }
 
 #[derive(Clone, Debug)]
@@ -231,15 +233,24 @@ impl OpenBlock {
         self.record_count += 1;
     }
 
-    /// Compresses the records, which end at the position `end` and at the time `end_time`.
-    fn seal(self, end: u64, end_time: Time) -> Block {
-        // Copies, because shrinking the buffers in place would fragment the heap.
-        Block {
+    /// Compresses the records, which end at the position `end` and at the time `end_time`, and begins the next block.
+    ///
+    /// The buffers are reused. If they grew anew for each block, the blocks would lie between the holes that they leave.
+    fn seal(&mut self, end: u64, end_time: Time) -> Block {
+        let size_prefix = (self.bytes.len() as u32).to_le_bytes();
+        self.compressed.resize(lz4_flex::block::get_maximum_output_size(self.bytes.len()), 0);
+        let length =
+            lz4_flex::block::compress_into(&self.bytes, &mut self.compressed).expect("the buffer has the maximum size");
+        let block = Block {
             positions: end - self.record_count as u64..end,
             end_time,
             key_ranges: self.key_ranges.as_slice().into(),
-            compressed: CompressedRecords(lz4_flex::block::compress_prepend_size(&self.bytes).as_slice().into()),
-        }
+            compressed: CompressedRecords(size_prefix.iter().chain(&self.compressed[..length]).copied().collect()),
+        };
+        self.record_count = 0;
+        self.key_ranges.clear();
+        self.bytes.clear();
+        block
     }
 }
 
@@ -296,7 +307,7 @@ impl Archive for CompressedBlocks {
         if open.record_count < BLOCK_RECORDS && open.bytes.len() < BLOCK_BYTES {
             return false;
         }
-        self.blocks.push_back(core::mem::take(open).seal(position + 1, record.at));
+        self.blocks.push_back(open.seal(position + 1, record.at));
         true
     }
 
