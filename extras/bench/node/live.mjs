@@ -2,8 +2,9 @@
 // Measures the live view against separate daemons: how long a leader change and a snapshot transfer stay on the screen,
 // and the view's lag, memory and history under load. Each fault kills and restarts a follower. Exits with 1 if a target is missed.
 // With `--old BINARY --old-page DIR`, it only compares the unbroken history with that of a second build.
+// Adding `--cpu` compares the CPU time per write instead: without a relay, with one, and with a viewer. That needs Linux.
 // QUORUMSCOPE_BIN and QUORUMSCOPE_PAGE choose the builds, which should be optimised.
-import { spawn } from "node:child_process";
+import { execFileSync, spawn } from "node:child_process";
 import { randomBytes } from "node:crypto";
 import { once } from "node:events";
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
@@ -21,6 +22,8 @@ const MAX_MEMORY_MB = 128;
 const MAX_IN_FLIGHT = 256;
 /** More sequential writes than a Byzantine replica retains batches. */
 const COMPACTING_WRITES = 300;
+const CPU_ROUNDS = 3;
+const CPU_SECONDS = 5;
 
 const { values: options } = parseArgs({
   options: {
@@ -32,6 +35,7 @@ const { values: options } = parseArgs({
     port: { type: "string", default: "7900" },
     old: { type: "string" },
     "old-page": { type: "string" },
+    cpu: { type: "boolean" },
   },
 });
 
@@ -141,6 +145,8 @@ async function openCrashes(page) {
   }
 }
 
+const median = (numbers) => numbers.toSorted((a, b) => a - b)[numbers.length >> 1];
+
 const leaderOf = (page) => page.locator(".ring [data-role=leader][data-status=up]").first().getAttribute("data-node");
 
 /** Writes until the page has evicted records three times. Returns the median of its unbroken history since the first. */
@@ -162,7 +168,7 @@ async function measureHistory(page, write) {
     written += await loading;
   }
   const rate = Math.round(written / ((performance.now() - start) / 1_000));
-  return { seconds: samples.sort((a, b) => a - b)[samples.length >> 1], rate };
+  return { seconds: median(samples), rate };
 }
 
 async function measure(page, protocol, write) {
@@ -243,23 +249,26 @@ async function measure(page, protocol, write) {
   report("console messages", page.messages.join("; ") || "none", page.messages.length === 0);
 }
 
-/** Calls `run` with a page that shows a new cluster, and with a function that writes to it. */
-async function withCluster(binary, dist, protocol, run) {
+/** The CPU time of the cluster's relay and nodes for each write through n1, in microseconds. */
+async function measureCpu(_, write, pid) {
+  const pids = [pid, ...execFileSync("pgrep", ["-P", pid], { encoding: "utf8" }).trim().split("\n")];
+  const ticksOf = (pid) => {
+    const [user, system] = readFileSync(`/proc/${pid}/stat`, "utf8").split(" ").slice(13);
+    return Number(user) + Number(system);
+  };
+  const micros = () => pids.reduce((sum, pid) => sum + ticksOf(pid) * 10_000, 0);
+  for (let attempt = 0; attempt < 100 && !(await write("n1")); attempt++) await sleep(100);
+  await load(() => write("n1"), 1);
+  const before = micros();
+  const written = await load(() => write("n1"), CPU_SECONDS);
+  return (micros() - before) / written;
+}
+
+/** Calls `run` with a page that shows a new cluster, a function that writes to it, and its process ID. */
+async function withCluster(binary, dist, protocol, run, setup = "viewer") {
   const dir = mkdtempSync(join(tmpdir(), "quorumscope-live-"));
-  const words = [
-    "cluster",
-    "--dir",
-    dir,
-    "--port",
-    options.port,
-    "--protocol",
-    protocol,
-    "--web",
-    "--listen",
-    "127.0.0.1:0",
-    "--web-dir",
-    dist,
-  ];
+  const words = ["cluster", "--dir", dir, "--port", options.port, "--protocol", protocol];
+  if (setup !== "no relay") words.push("--web", "--listen", "127.0.0.1:0", "--web-dir", dist);
   const cluster = spawn(binary, words, { stdio: ["ignore", "pipe", "inherit"] });
   const exited = once(cluster, "exit");
   const link = await new Promise((resolve, reject) => {
@@ -267,17 +276,18 @@ async function withCluster(binary, dist, protocol, run) {
     cluster.stdout.on("data", (data) => {
       output += data;
       const match = /live cluster +(\S+)\n/.exec(output);
-      if (match) resolve(match[1]);
+      if (match || setup === "no relay") resolve(match?.[1]);
     });
     exited.then(() => reject(new Error(`the cluster has exited: ${output}`)));
   });
   let browser;
   try {
+    if (setup !== "viewer") return await run(null, writer(dir), cluster.pid);
     browser = await launch();
     const page = await newTab(browser, { viewport: { width: 1440, height: 900 } });
     await page.addInitScript(observe);
     await page.goto(link);
-    return await run(page, writer(dir));
+    return await run(page, writer(dir), cluster.pid);
   } finally {
     cluster.kill();
     await Promise.all([exited, browser?.close()]);
@@ -286,7 +296,17 @@ async function withCluster(binary, dist, protocol, run) {
 }
 
 for (const protocol of options.protocol) {
-  if (options.old) {
+  if (options.cpu) {
+    for (const setup of ["no relay", "relay", "viewer"]) {
+      const samples = [[], []];
+      for (let round = 0; round < CPU_ROUNDS; round++) {
+        samples[0].push(await withCluster(options.old, options["old-page"], protocol, measureCpu, setup));
+        samples[1].push(await withCluster(BINARY, DIST, protocol, measureCpu, setup));
+      }
+      const [old, current] = samples.map((micros) => Math.round(median(micros)));
+      console.log(`${protocol}  ${setup}: ${current} µs per write; old ${old}; ratio ${(current / old).toFixed(2)}`);
+    }
+  } else if (options.old) {
     const old = await withCluster(options.old, options["old-page"], protocol, measureHistory);
     const current = await withCluster(BINARY, DIST, protocol, measureHistory);
     const format = ({ seconds, rate }) => `${seconds} s at ${rate} writes/s`;
