@@ -4,6 +4,9 @@ import { DESKTOP, PHONE, expect, onScreens, test } from "../browser/fixtures.mjs
 import { expectNoPanelScrolls } from "../browser/layout.mjs";
 
 onScreens([DESKTOP, PHONE], () => {
+  // The browsers compete for the processors, which must not cause an election that this test would take for its own.
+  test.use({ clusterOptions: "--nodes 3 --profile wan" });
+
   test("the live page controls native nodes", async ({ cluster, lab, page }) => {
     await lab.open(cluster.live);
     await lab.click("demo-client"); // Its writes would displace the entries that this test looks for.
