@@ -76,6 +76,7 @@ use quorumscope_testing::sweep;
 pub use node::backup::Retired;
 pub use node::error::{Rejection, RequestError, UnknownOutcome};
 pub use node::handle::{Applied, Handle, MAX_COMMAND_BYTES};
+pub use node::replay::ReplayReport;
 pub use node::status::{PeerStatus, Status};
 pub use node::subscription::{Expiry, Subscription, SubscriptionError, Update};
 pub use node::{Node, config, testing};

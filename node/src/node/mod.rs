@@ -11,6 +11,7 @@ mod hook_queue;
 mod metrics;
 mod on_disk;
 mod repair;
+pub(crate) mod replay;
 pub(crate) mod status;
 pub(crate) mod subscription;
 pub mod testing;
@@ -369,6 +370,14 @@ fn start_runtime(
 
         let disk = opened.disk.clone();
         let span = tracing::info_span!(parent: None, "consensus.node", node = %config.node.id);
+        // `quorumscope analyze` learns from this line whose log it reads.
+        tracing::info!(
+            node = %config.node.id,
+            cluster = format!("{:016x}", config.cluster.id),
+            protocol = config.cluster.protocol.name(),
+            last_index = opened.last_index.0,
+            "started"
+        );
         let running = span.in_scope(|| opened.start((peers.clone(), packets), options))?;
         if let Some(reason) = running.observe().await.and_then(|observation| observation.fatal) {
             running.kill().await;

@@ -13,6 +13,7 @@ mod lost_data;
 mod operations;
 mod recovery;
 mod relay;
+mod replay;
 mod slow_links;
 mod stored_formats;
 mod tutorial;

@@ -11,6 +11,8 @@
 
 mod agreement;
 mod checks;
+#[doc(hidden)]
+pub mod describe;
 mod disk;
 mod erased;
 mod payload;

@@ -11,6 +11,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use quorumscope_core::machine::user::describe::{DETERMINISM_ADVICE, output as describe_output};
 use quorumscope_core::machine::user::{Rehearsal, StateChange, UserMachine, decode_output};
 use quorumscope_core::machine::{Context, RawStateMachine as _, StateMachine};
 use quorumscope_core::types::{LogIndex, NodeId};
@@ -22,9 +23,6 @@ use super::observation::{Application, Difference, Fault, Input, Observation, is_
 
 /// The number of replays that must match before a difference is attributed to a snapshot. A random choice may repeat.
 const DIAGNOSTIC_REPLAYS: u32 = 16;
-
-const DETERMINISM_ADVICE: &str = "The state machine must not depend on the system clock (use `Context::time`), random \
-    numbers, global variables or the iteration order of a `HashMap` or `HashSet`.";
 
 const ORDER_ADVICE: &str = "Neither `apply` nor a hand-written `save` may copy the iteration order of a `HashMap` or \
     `HashSet`. Sort the copy, or use `BTreeMap` and `BTreeSet`.";
@@ -186,7 +184,7 @@ impl<S: StateMachine<Command: Debug, Output: Debug>> Checker<S> {
         {
             return step.output_text.clone();
         }
-        Some(describe::shorten(describe::output::<S>(&output)))
+        Some(describe::shorten(describe_output::<S>(&output)))
     }
 
     /// Checks a node that has restored a snapshot.
@@ -274,7 +272,7 @@ impl<S: StateMachine<Command: Debug, Output: Debug>> Checker<S> {
                 self.commands_before_upgrade += 1;
             }
         }
-        let output_text = expected.output.as_deref().map(describe::output::<S>).map(describe::shorten);
+        let output_text = expected.output.as_deref().map(describe_output::<S>).map(describe::shorten);
         self.steps.push(Step { input: input.clone(), expected, output_text });
         self.check_old_version()?;
         self.check_round_trips()

@@ -3,17 +3,14 @@
 use core::fmt::Debug;
 
 use quorumscope_core::machine::StateMachine;
-use quorumscope_core::machine::encoding::first_difference;
-use quorumscope_core::machine::user::{decode_command, decode_output, is_deferred, split_snapshot};
+use quorumscope_core::machine::user::decode_command;
+use quorumscope_core::machine::user::describe::{output, snapshot_difference};
 use quorumscope_core::types::WallTime;
 
 use super::observation::{Difference, Fault, Input};
 
 /// The maximum length of a label in characters. Labels travel in every message, so they determine a trace's size.
 const MAX_LABEL_CHARS: usize = 120;
-
-/// The number of bytes shown of each of two different snapshots.
-const EXCERPT_BYTES: usize = 12;
 
 /// The `Debug` text of a value, shortened for a trace.
 pub(super) fn label(value: &impl Debug) -> String {
@@ -24,15 +21,6 @@ pub(super) fn shorten(text: String) -> String {
     match text.char_indices().nth(MAX_LABEL_CHARS) {
         Some((end, _)) => format!("{}…", &text[..end]),
         None => text,
-    }
-}
-
-/// The `Debug` text of an encoded output.
-pub(super) fn output<S: StateMachine<Output: Debug>>(result: &[u8]) -> String {
-    match decode_output::<S>(result) {
-        Some(Ok(output)) => format!("{output:?}"),
-        None if is_deferred(result) => "deferred during the activation".into(),
-        Some(Err(_)) | None => "an undecodable output".into(),
     }
 }
 
@@ -66,15 +54,12 @@ pub(super) fn difference<S: StateMachine<Output: Debug>>(subject: &str, differen
             )
         }
         Difference::State { expected, actual } => {
-            format!(
-                "{subject} has a different state than another replica ({})",
-                describe_snapshot_difference(actual, expected)
-            )
+            format!("{subject} has a different state than another replica ({})", snapshot_difference(actual, expected))
         }
         Difference::Order { expected, actual } => {
             format!(
                 "{subject} has another replica's state in another order ({})",
-                describe_snapshot_difference(actual, expected)
+                snapshot_difference(actual, expected)
             )
         }
         Difference::Expiry { expected, actual } => {
@@ -91,34 +76,5 @@ fn describe_expiry(at: Option<WallTime>) -> String {
     match at {
         Some(at) => format!("its next expiry at {} µs", at.0),
         None => "no expiry".into(),
-    }
-}
-
-/// Shows where two snapshots first differ.
-fn describe_snapshot_difference(first: &[u8], second: &[u8]) -> String {
-    let first = application_state(first);
-    let second = application_state(second);
-
-    // The path is `.` if the snapshots have the application's own format.
-    if let Some(path) = first_difference(first, second).filter(|path| path != ".") {
-        return format!("first at `{path}`");
-    }
-
-    let offset = first.iter().zip(second).take_while(|(first, second)| first == second).count();
-    let excerpt = |snapshot: &[u8]| format!("{:02x?}", &snapshot[offset..snapshot.len().min(offset + EXCERPT_BYTES)]);
-    format!(
-        "snapshots of {} and {} bytes, which continue at offset {offset} with {} and {}",
-        first.len(),
-        second.len(),
-        excerpt(first),
-        excerpt(second)
-    )
-}
-
-/// The part of a snapshot that the application wrote.
-fn application_state(snapshot: &[u8]) -> &[u8] {
-    match split_snapshot(snapshot) {
-        Some((_, state)) => state,
-        None => snapshot,
     }
 }

@@ -1,4 +1,4 @@
-//! Initializes, restores and retires the data directory of a stopped node, for both the library and the server.
+//! Initializes, restores, reads and retires the data directory of a stopped node, for both the library and the server.
 //!
 //! A restore always creates a new cluster, with its own ID and certificate authority. Members of the old cluster
 //! therefore fail the handshake, even at the same addresses.
@@ -102,6 +102,27 @@ fn retire_as<H: StorableState>(
         return Ok(RetiredStore { salvage: chosen_only, survivors, votes });
     }
     Ok(RetiredStore { salvage: salvage(&image, &other_states), survivors, votes })
+}
+
+/// Reads the history of a stopped node, and changes nothing.
+pub fn read_history(config: &ReplicaConfig) -> Result<Salvage, NodeError> {
+    let disk = &settings::disk(config);
+    let history = match config.cluster.protocol {
+        ProtocolKind::Raft => DiskStore::inspect(disk).map(|image| Salvage::from_raft(&image)),
+        ProtocolKind::Paxos => DiskStore::inspect(disk).map(|image| Salvage::from_paxos(&image, &[])),
+        ProtocolKind::Pbft => DiskStore::inspect(disk).map(|image| Salvage::from_pbft(&image, &[])),
+        ProtocolKind::HotStuff => DiskStore::inspect(disk).map(|image| Salvage::from_hotstuff(&image, &[])),
+        ProtocolKind::Hybrid => DiskStore::inspect(disk).map(|image| Salvage::from_hybrid(&image, &[])),
+    };
+    history.map_err(|error| match error {
+        StoreError::Locked => {
+            NodeError::input("the node is running; shut it down, or use a copy of its data directory")
+        }
+        StoreError::NotFormatted => {
+            NodeError::Input(format!("{} holds no node's data; check `node.data`", config.node.data.display()))
+        }
+        error => error.into(),
+    })
 }
 
 /// Brings a new state machine to the end of a salvaged history. Returns the state's metadata, except for the digest.

@@ -180,6 +180,17 @@ impl<H: StorableState> DiskStore<H> {
         Self::new(settings.clone()).mark_retired()
     }
 
+    /// Returns the contents of a store that is not open, and changes nothing.
+    ///
+    /// # Errors
+    /// As for [`Store::open`], except that a retired store can be read.
+    pub fn inspect(settings: &DiskSettings) -> Result<DiskImage<H>, StoreError> {
+        let store = Self::new(settings.clone());
+        let (_lock, listing) = store.lock_and_list()?;
+        let slots = store.read_slots(&listing)?;
+        recover::recover(&*store.dir, &listing, &slots.superblock, settings.large_snapshot_bytes)?.image
+    }
+
     /// A random ID that changes each time the store is formatted. Zero until the store is open.
     #[must_use]
     pub fn id(&self) -> u32 {
