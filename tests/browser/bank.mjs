@@ -1,6 +1,6 @@
 // Runs the library's example `bank_node` as separate processes, which report to `quorumscope serve`.
 
-import { execFileSync, spawn } from "node:child_process";
+import { execFileSync, spawn, spawnSync } from "node:child_process";
 import { randomUUID } from "node:crypto";
 import { once } from "node:events";
 import { mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
@@ -13,7 +13,7 @@ import { freePort } from "./ports.mjs";
 
 const BANK = process.env.QUORUMSCOPE_BANK ?? join(dirname(BINARY), "examples/bank_node");
 
-/** Starts one node. `deposit("ann 5")` returns its response, and `kill()` sends SIGKILL. */
+/** Starts one node. `deposit("ann 5")` returns its response, `log()` its log, and `kill()` sends SIGKILL. */
 function startNode(file, env) {
   const child = spawn(BANK, ["run", file], { env, stdio: ["pipe", "pipe", "pipe"] });
   const closed = once(child, "close");
@@ -25,6 +25,7 @@ function startNode(file, env) {
       child.stdin.write(`${line}\n`);
       return (await responses.next()).value ?? `the node has exited: ${errors}`;
     },
+    log: () => errors,
     kill() {
       child.kill("SIGKILL");
       return closed;
@@ -56,6 +57,22 @@ export async function withBank(protocol, use) {
   } finally {
     await Promise.all(Object.values(nodes).map((node) => node.kill()));
     rmSync(dir, { recursive: true, force: true });
+  }
+}
+
+/** Returns the result of `quorumscope analyze` for the nodes' logs. */
+export function analyzeLogs(nodes) {
+  const dir = mkdtempSync(join(tmpdir(), "quorumscope-logs-"));
+  try {
+    for (const [id, node] of Object.entries(nodes)) writeFileSync(join(dir, `${id}.log`), node.log());
+    const { stdout, stderr } = spawnSync(BINARY, ["analyze", "--json", ...readdirSync(dir)], {
+      cwd: dir,
+      encoding: "utf8",
+    });
+    expect(stdout, stderr).not.toBe("");
+    return JSON.parse(stdout);
+  } finally {
+    rmSync(dir, { recursive: true });
   }
 }
 

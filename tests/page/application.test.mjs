@@ -1,6 +1,6 @@
 // Tests that Live shows an application's own cluster, whose nodes are separate processes.
 
-import { whileDepositing, withBank } from "../browser/bank.mjs";
+import { analyzeLogs, whileDepositing, withBank } from "../browser/bank.mjs";
 import { expect, test } from "../browser/fixtures.mjs";
 
 // In one worker, the tests cannot choose the same ports.
@@ -28,6 +28,12 @@ for (const [protocol, size, ruleName] of [
       await lab.expectStatus(old.id, "unknown");
       expect((await lab.leader(old.id)).term).toBeGreaterThan(old.term);
       await lab.checkScreen("new leader");
+      if (protocol === "raft") {
+        const { lanes, leaders } = analyzeLogs(nodes);
+        const names = leaders.map(({ leader }) => lanes[leader].name);
+        expect(names).toContain(old.id);
+        expect(names.at(-1)).not.toBe(old.id);
+      }
 
       await lab.openPanel("debugger");
       const rule = page.locator(`[data-paper-rule="${ruleName}"]`).first();

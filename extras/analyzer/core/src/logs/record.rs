@@ -28,7 +28,7 @@ pub(super) enum Layout {
     Capnslog,
     /// go-hclog, as JSON or as text, and the `[INFO]` lines of its predecessor.
     Hclog,
-    /// The JSON of a Quorumscope node.
+    /// The JSON of a Quorumscope node, or the default text of `tracing_subscriber::fmt`.
     Tracing,
     /// MongoDB's JSON.
     Mongo,
@@ -184,8 +184,24 @@ fn parse_text(after_stamp: &str) -> Option<(Layout, &str, Fields<'_>)> {
             };
             Some((Layout::Hclog, message, Fields::Text(fields)))
         }
+        [b' ', b' ', b'I' | b'W', ..] | [b' ', b'E' | b'D', ..] => parse_tracing_text(after_stamp),
         _ => None,
     }
+}
+
+/// Parses `  INFO span{node=n1}: quorumscope_node::runtime::monitor: became leader term=2`. The spans are optional.
+fn parse_tracing_text(after_stamp: &str) -> Option<(Layout, &str, Fields<'_>)> {
+    let (level, _) = split_at_byte(after_stamp.trim_ascii_start(), b' ')?;
+    if !matches!(level, "ERROR" | "WARN" | "INFO" | "DEBUG") {
+        return None;
+    }
+    let target = memmem::find(after_stamp.as_bytes(), b" quorumscope_node::")?;
+    let (_, body) = split_at_byte(&after_stamp[target + 1..], b' ')?;
+
+    // The message ends at the last space before the first field.
+    let space = memchr(b'=', body.as_bytes()).and_then(|equals| body[..equals].rfind(' '));
+    let (message, fields) = body.split_at(space.unwrap_or(body.len()));
+    Some((Layout::Tracing, message, Fields::Text(fields)))
 }
 
 fn without_module(text: &str) -> &str {
