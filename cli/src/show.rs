@@ -30,6 +30,9 @@ pub struct ShowOptions {
     /// The .qs-symptoms files of the other nodes
     #[arg(value_name = "FILE")]
     more_files: Vec<PathBuf>,
+    /// Print a scenario with the faults of the incident with this number
+    #[arg(long, value_name = "NUMBER")]
+    scenario_of: Option<usize>,
     /// Show only this node's events and messages, by its ID or name; may be repeated
     #[arg(long, value_name = "NODE")]
     node: Vec<String>,
@@ -75,14 +78,19 @@ impl ShowOptions {
     pub fn show_incidents(&self) -> Result<bool, Failure> {
         let files = [std::slice::from_ref(&self.file), &self.more_files].concat();
         if let Some(trace) = files.iter().find(|file| !incidents::is_symptom_file(file)) {
-            let message = format!("{}: show one trace at a time, or only .qs-symptoms files", trace.display());
-            return if self.more_files.is_empty() { Ok(false) } else { Err(Failure::input(message)) };
+            let message =
+                format!("{}: several files and --scenario-of are only for .qs-symptoms files", trace.display());
+            return if self.more_files.is_empty() && self.scenario_of.is_none() {
+                Ok(false)
+            } else {
+                Err(Failure::input(message))
+            };
         }
         let has_filter = !self.node.is_empty() || !self.kind.is_empty() || self.from.or(self.until).is_some();
         if has_filter || self.arrivals || self.reasons {
-            return Err(Failure::input("files of symptoms take no option but --json".to_owned()));
+            return Err(Failure::input("files of symptoms take no option but --scenario-of and --json".to_owned()));
         }
-        incidents::show(&files, self.format).map(|()| true)
+        incidents::show(&files, self.scenario_of, self.format).map(|()| true)
     }
 
     /// Checks that every `--node` occurs in the trace.

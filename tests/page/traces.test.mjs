@@ -197,10 +197,23 @@ test("the nodes' files of symptoms open together, and name the incident", async 
     dispatchEvent(new DragEvent("drop", { dataTransfer, cancelable: true }));
   }, files);
   await expect(lab.notice).toContainText("Damaged lines were skipped: 1.");
+  await expect(lab.node("n1")).toHaveAttribute("data-status", "paused");
+  await lab.press("End");
+  await expect(lab.node("n1")).toHaveAttribute("data-status", "up");
   await lab.click("what-happened");
-  await expect(page.getByTestId("incident")).toHaveText(
+  const incident = page.getByTestId("incident").getByRole("button").first();
+  await expect(incident).toHaveText(
     /^2027-01-05 17:26:01 n1 did not run for 8.2\ss, so n3 took over; requests waited up to 2.1\ss.$/,
   );
-  await lab.click(page.getByTestId("incident").getByRole("button"));
+
+  const opening = page.context().waitForEvent("page");
+  await lab.click(page.getByRole("button", { name: "Open in the simulator" }));
+  const simulator = await opening;
+  await expect(simulator.getByTestId("scenario")).toHaveValue("The faults of an incident");
+  await expect(simulator.getByText("This is not the same run. It has the incident's faults")).toBeVisible();
+  await expect(simulator.locator('.ring [data-node=n1]')).toHaveAttribute("data-status", "paused");
+  await simulator.close();
+
+  await lab.click(incident);
   await expect(lab.node("n1")).toHaveAttribute("data-status", "paused");
 });

@@ -159,6 +159,14 @@ pub fn set_fragment(fragment: &str, push_entry: bool) {
     }
 }
 
+/// Opens the page in a new tab, with this URL fragment.
+pub fn open_tab(fragment: &str) {
+    if let Some(window) = window() {
+        // Without an opener, the tab gets no copy of the session's storage, which has the token of a live cluster.
+        let _ = window.open_with_url_and_target_and_features(fragment, "_blank", "noopener");
+    }
+}
+
 /// Returns the page's full URL.
 #[must_use]
 pub fn current_url() -> String {

@@ -1,8 +1,9 @@
 // node extras/bench/node/incidents.mjs [--runs 60] [--seed 1]
 // Plants one fault in each run of real daemons with default settings and without a relay, under Raft and PBFT. Afterwards
 // it compares the incidents that their files of symptoms show with that fault. Exits with 1 if one names a wrong cause.
+// For a fault that has changed the leader, it also checks that the incident's scenario does so.
 // QUORUMSCOPE_BIN chooses the build. The machine should be idle, or its own pauses count as wrong causes.
-import { execFileSync, spawn } from "node:child_process";
+import { execFileSync, spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { connect, createServer } from "node:net";
@@ -109,6 +110,16 @@ async function startCluster(dir, protocol) {
   };
 }
 
+const quorumscope = (...words) => execFileSync(BINARY, words, { stdio: "pipe", encoding: "utf8" });
+
+/** Whether another node leads after the scenario's first fault, which is at 2 s. */
+function changesLeader(dir, scenario) {
+  const file = join(dir, "incident.toml");
+  const steps = '[[step]]\nat = "1999ms"\nbind = { old = "leader" }\n\n[[step]]\nwhen = { not_leader = "old" }\n';
+  writeFileSync(file, `${scenario}\n${steps}`);
+  return spawnSync(BINARY, ["run", file]).status === 0;
+}
+
 async function run(protocol, kind, pick, seconds) {
   const root = mkdtempSync(join(tmpdir(), "quorumscope-incidents-"));
   const dir = join(root, "cluster");
@@ -130,13 +141,15 @@ async function run(protocol, kind, pick, seconds) {
     await cluster.stop();
   }
   const files = cluster.ids.map((id) => join(dir, `n${id}/data/n${id}.qs-symptoms`));
-  const output = execFileSync(BINARY, ["trace", "show", "--json", ...files], { stdio: "pipe", encoding: "utf8" });
-  rmSync(root, { recursive: true });
-  const incidents = output
+  const incidents = quorumscope("trace", "show", "--json", ...files)
     .split("\n")
     .filter(Boolean)
     .map((line) => JSON.parse(line));
   const named = incidents.find(({ text }) => new RegExp(sentence(node)).test(text));
+  const hasNewLeader = /took over/.test(named?.text);
+  const isRepeated =
+    hasNewLeader && changesLeader(root, quorumscope("trace", "show", ...files, "--scenario-of", named.number));
+  rmSync(root, { recursive: true });
   const isTimed = named !== undefined && Math.abs(named.duration_ms / 1_000 - seconds) <= seconds / 4;
   const others = incidents.filter((incident) => incident !== named);
   const isWrong = others.some(({ text }) => !/No node observed/.test(text));
@@ -144,7 +157,8 @@ async function run(protocol, kind, pick, seconds) {
   console.log(
     `${verdict} ${protocol}, ${kind} of n${node} for ${seconds} s: ${incidents.map(({ text }) => text).join(" | ")}`,
   );
-  return { named: named !== undefined, timed: isTimed, wrong: isWrong };
+  if (hasNewLeader && !isRepeated) console.log("       its scenario keeps the leader");
+  return { named: named !== undefined, timed: isTimed, wrong: isWrong, changed: hasNewLeader, repeated: isRepeated };
 }
 
 // The minimal standard generator of Park and Miller.
@@ -154,7 +168,7 @@ function random() {
   return state / 2_147_483_647;
 }
 const kinds = Object.keys(FAULTS);
-const totals = { named: 0, timed: 0, wrong: 0 };
+const totals = { named: 0, timed: 0, wrong: 0, changed: 0, repeated: 0 };
 for (let count = 0; count < options.runs; count++) {
   const kind = kinds[Math.floor(random() * kinds.length)];
   const result = await run(count % 2 ? "pbft" : "raft", kind, random(), 3 + Math.round(random() * 90) / 10);
@@ -163,4 +177,5 @@ for (let count = 0; count < options.runs; count++) {
 console.log(
   `of ${options.runs}: ${totals.named} named, ${totals.timed} within a quarter, ${totals.wrong} with a wrong cause`,
 );
+console.log(`of ${totals.changed} that changed the leader, the scenario does so for ${totals.repeated}`);
 process.exit(totals.wrong > 0 ? 1 : 0);

@@ -5,19 +5,22 @@ use std::time::Duration;
 
 use quorumscope_harness::cluster::{Cluster, ClusterPlan};
 use quorumscope_harness::command::{binary, lossy_text, quorumscope};
-use quorumscope_harness::wait_until;
+use quorumscope_harness::eventually;
 use serde_json::json;
 
-/// Waits for an incident that has these parts, in this order. A busy machine may add others.
-fn await_incident(cluster: &Cluster, parts: &[&str]) {
+/// Returns the output of `trace show` for the nodes' symptoms.
+fn show(cluster: &Cluster, options: &[&str]) -> String {
     let file_of =
         |node| cluster.sandbox.dir.join(format!("cluster/n{node}/data/n{node}.qs-symptoms")).display().to_string();
     let files: Vec<String> = cluster.nodes().into_iter().map(file_of).collect();
-    let arguments: Vec<&str> = ["trace", "show"].into_iter().chain(files.iter().map(String::as_str)).collect();
-    wait_until(&parts.join(" … "), || {
-        let has_parts = |line: &str| parts.iter().try_fold(line, |rest, part| Some(rest.split_once(part)?.1)).is_some();
-        lossy_text(&quorumscope(&arguments).stdout).lines().any(has_parts)
-    });
+    let files: Vec<&str> = files.iter().map(String::as_str).collect();
+    lossy_text(&quorumscope(&[&["trace", "show"], &files[..], options].concat()).stdout).to_string()
+}
+
+/// Waits for an incident that has these parts, in this order, and returns its line. A busy machine may add others.
+fn await_incident(cluster: &Cluster, parts: &[&str]) -> String {
+    let has_parts = |line: &&str| parts.iter().try_fold(*line, |rest, part| Some(rest.split_once(part)?.1)).is_some();
+    eventually(&parts.join(" … "), || show(cluster, &[]).lines().find(has_parts).map(String::from))
 }
 
 fn assert_faults_are_named(protocol: &str) {
@@ -41,7 +44,16 @@ fn assert_faults_are_named(protocol: &str) {
     await_incident(&cluster, &["heard nothing from", "n3"]);
     cluster.start(3);
     await_incident(&cluster, &["n3 was down for "]);
-    await_incident(&cluster, &["n2 had a slow disk"]);
+
+    // No further symptom may change the numbers.
+    cluster.kill(&cluster.nodes());
+    let line = await_incident(&cluster, &["n2 had a slow disk"]);
+    let scenario = show(&cluster, &["--scenario-of", line.split_whitespace().next().unwrap()]);
+    assert!(scenario.contains("This is not the same run") && scenario.contains("disk = {"), "{scenario}");
+    let file = cluster.sandbox.dir.join("incident.toml");
+    std::fs::write(&file, scenario).unwrap();
+    let output = quorumscope(&["run", &file.display().to_string()]);
+    assert!(output.status.success(), "{output:?}");
 }
 
 #[test]

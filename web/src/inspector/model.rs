@@ -14,6 +14,7 @@ use quorumscope_view::causes::committed::{CommitSupport, commit_support, explain
 use quorumscope_view::causes::role::explain_role;
 use quorumscope_view::causes::{self, CausalLink, Explanation, LeaderRounds, leader};
 use quorumscope_view::event_list::{self, Importance};
+use quorumscope_view::incidents::Incident;
 use quorumscope_view::machine_state::replay_node_state;
 use quorumscope_view::step::{StepInput, find};
 use quorumscope_view::timeline::{Mark, MarkKind, Reader, Timeline};
@@ -114,9 +115,10 @@ pub fn explain_selection(
     position: u64,
     selection: Option<Selection>,
     manual_crashes: &[(Time, NodeId)],
+    incidents: &[Incident],
 ) -> Insight {
     let mut insight = Insight::default();
-    explain_leader_change(&mut insight, timeline, view, position, selection);
+    explain_leader_change(&mut insight, timeline, view, position, selection, incidents);
 
     // The record whose causes are listed.
     let mut origin = None;
@@ -158,6 +160,7 @@ fn explain_leader_change(
     view: &View,
     position: u64,
     selection: Option<Selection>,
+    incidents: &[Incident],
 ) {
     let Some((old_leader, new_leader)) = leader_change(timeline, view, selection) else { return };
     let records = records_at_election(timeline, position, new_leader);
@@ -168,6 +171,15 @@ fn explain_leader_change(
         insight.chain = change.causes;
         let question = text::LEADER_CHANGE_QUESTION.into();
         insight.explanations.push(Explained { question, answer: change.explanation, at: Some(change.at) });
+    }
+
+    // A node reports its pause only afterwards, so the records up to the election do not show it.
+    let Some(node) = view.nodes.get(&new_leader) else { return };
+    if let Some(incident) =
+        incidents.iter().rfind(|incident| incident.new_leaders.contains(&(new_leader, node.status.term)))
+    {
+        let answer = Explanation { sentence: [&incident.text, "."].concat(), ..Explanation::default() };
+        insight.explanations.push(Explained { question: text::INCIDENT_QUESTION.into(), answer, at: None });
     }
 }
 
@@ -407,7 +419,8 @@ mod tests {
         let mut timeline = run_five_nodes("3s", &steps.each_ref().map(|(at, step)| (*at, step.as_str())));
         let position = timeline.position_at(Time(1_900_000));
         let view = timeline.view_at(position).clone();
-        let insight = explain_selection(&timeline.reader(), &WrittenEntries::default(), &view, position, None, &[]);
+        let insight =
+            explain_selection(&timeline.reader(), &WrittenEntries::default(), &view, position, None, &[], &[]);
         let at = insight.explanations[0].at.expect("it has a time");
         assert!((1_500_000..1_900_000).contains(&at.0), "{:?}", insight.explanations);
     }

@@ -269,6 +269,8 @@ pub fn stale_node_warning(node: NodeId, since: Time, names: &Names) -> String {
 pub const EVENT_QUESTION: &str = "What happened?";
 /// The question about a change of leader.
 pub const LEADER_CHANGE_QUESTION: &str = "Why did the leader change?";
+/// The question that the incident behind a leader change answers.
+pub const INCIDENT_QUESTION: &str = "What did the nodes observe?";
 
 /// The question about a node's role.
 #[must_use]

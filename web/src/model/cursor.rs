@@ -583,6 +583,13 @@ impl Cursor {
         self.narrator.episodes(self.position_in_run().max(self.remembered_position), count, &self.view, conditions)
     }
 
+    /// The middle of the latest incident, unless that precedes the run.
+    pub(crate) fn latest_incident_time(&self) -> Option<Micros> {
+        let incident = self.incidents.last()?;
+        let middle_unix_us = incident.unix_us.saturating_add(incident.duration.0 / 2);
+        Some(Time(middle_unix_us.checked_sub(self.timeline.end_view().start_unix_us?)?).into())
+    }
+
     /// The inspector's explanations for a selection at the cursor.
     #[must_use]
     pub fn explain_selection(&self, selection: Option<Selection>, manual_crashes: &[(Time, NodeId)]) -> Insight {
@@ -593,6 +600,7 @@ impl Cursor {
             self.position,
             selection,
             manual_crashes,
+            &self.incidents,
         )
     }
 

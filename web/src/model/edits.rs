@@ -276,7 +276,9 @@ impl Player {
         run.seek_target = None;
         run.is_finished = true;
         run.cursor.replace_with(cursor);
-        let opening_time = run.cursor.first_deadline().map_or(Micros::ZERO, |deadline| deadline - lead_time);
+        let first_deadline = run.cursor.first_deadline().map(|deadline| deadline - lead_time);
+        // Files of symptoms have no timers, and nothing to show before their incidents.
+        let opening_time = first_deadline.or(run.cursor.latest_incident_time()).unwrap_or(Micros::ZERO);
         self.seek_within_known(opening_time);
     }
 

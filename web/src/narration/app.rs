@@ -71,6 +71,7 @@ impl App {
         let incident_count = cursor.incidents.len();
         let incidents = IncidentsProps {
             incidents: cursor.incidents.clone(),
+            cluster: (cursor.timeline.protocol(), cursor.timeline.end_view().voters.clone()),
             start_unix_us: cursor.timeline.end_view().start_unix_us.unwrap_or(0),
             gaps: cursor.marks.gaps.clone(),
             first_time: cursor.timeline.start_time(),

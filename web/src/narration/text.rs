@@ -16,6 +16,11 @@ pub const NO_EPISODES: &str = "No fault, election or snapshot so far.";
 pub const REPLAY_HINT: &str = "Select a line to see it again.";
 /// The heading of the faults that real nodes have observed.
 pub const INCIDENTS: &str = "Incidents, newest first (UTC)";
+/// The button below an incident.
+pub const SIMULATE: &str = "Open in the simulator";
+/// The note in the simulated run.
+pub const NOT_THE_SAME_RUN: &str =
+    "This is not the same run. It has the incident's faults, with default settings and generated requests.";
 
 /// The number beside [`EPISODES`].
 #[must_use]

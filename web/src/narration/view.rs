@@ -1,7 +1,9 @@
 //! The narrator's parts: the strip of phases, the caption and the list of episodes.
 
-use quorumscope_core::types::Time;
+use quorumscope_core::types::{NodeId, Time};
 use quorumscope_figure::glossary;
+use quorumscope_lab::scenario::ProtocolName;
+use quorumscope_lab::scenario::share::{self, ShareLink};
 use quorumscope_view::captions::{Caption, Episode, Topic};
 use quorumscope_view::incidents::Incident;
 use yew::prelude::*;
@@ -100,6 +102,8 @@ pub fn episode_list(EpisodesProps { episodes, begun_count, on_action }: &Episode
 pub struct IncidentsProps {
     /// The incidents, oldest first.
     pub incidents: Shared<Vec<Incident>>,
+    /// The cluster's protocol and voters.
+    pub cluster: (ProtocolName, Vec<NodeId>),
     /// The wall clock at the run's time 0, in microseconds since the Unix epoch.
     pub start_unix_us: u64,
     /// The time of the first record.
@@ -110,9 +114,10 @@ pub struct IncidentsProps {
     pub on_action: Callback<Action>,
 }
 
-/// Renders each incident with its time of day. One whose records are known is a button that replays it.
+/// Renders each incident with its time of day. One whose records are known is a button that replays it. Its scenario opens
+/// in a new tab, because this one would lose its history.
 pub fn incident_list(
-    IncidentsProps { incidents, start_unix_us, first_time, gaps, on_action }: &IncidentsProps,
+    IncidentsProps { incidents, cluster, start_unix_us, first_time, gaps, on_action }: &IncidentsProps,
 ) -> Html {
     let item = |incident: &Incident| {
         let content = html! { <><time>{ js::format_date(incident.unix_us) }</time>{ " " }{ &incident.text }{ "." }</> };
@@ -124,7 +129,21 @@ pub fn incident_list(
             }
             None => html! { <p tabindex="0">{ content }</p> },
         };
-        html! { <li data-testid="incident">{ line }</li> }
+        let (simulated, (protocol, voters)) = (incident.clone(), cluster.clone());
+        let onclick = Callback::from(move |_| {
+            let link = ShareLink::new(simulated.scenario(protocol, &voters));
+            js::open_tab(&share::encode(&ShareLink {
+                note: text::NOT_THE_SAME_RUN.into(),
+                cursor: Incident::FIRST_FAULT,
+                ..link
+            }));
+        });
+        html! {
+            <li data-testid="incident">
+                { line }
+                if incident.has_scenario() { <button class="simulate" {onclick}>{ text::SIMULATE }</button> }
+            </li>
+        }
     };
     html! {
         <div class="episodes incidents">

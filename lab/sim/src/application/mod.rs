@@ -186,13 +186,23 @@ where
 
     /// Selects the protocol. [`ProtocolName::ALL`] lists all five.
     pub fn protocol(mut self, protocol: ProtocolName) -> Self {
-        self.options.protocol = protocol;
+        self.options.protocol = Some(protocol);
         self
     }
 
     /// Sets the number of nodes, from 1 to 99. The default is 3, or 4 under a Byzantine protocol.
     pub fn nodes(mut self, nodes: u32) -> Self {
         self.options.nodes = Some(nodes);
+        self
+    }
+
+    /// Runs the faults of a scenario instead of random ones. `toml` is the text of a scenario file, such as the one that
+    /// *Open in the simulator* makes for an incident.
+    ///
+    /// The scenario decides the protocol, the nodes, their settings and the length of each run. The test's seeds and
+    /// commands replace its seed, its requests and its expectations. It must have no Byzantine node.
+    pub fn scenario(mut self, toml: &str) -> Self {
+        self.options.scenario = Some(toml.into());
         self
     }
 

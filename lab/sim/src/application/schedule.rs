@@ -14,6 +14,7 @@ use super::describe;
 use crate::protocols::ProtocolName;
 use crate::scenario::profile::{FaultPlan, Profile, SHORTEST_RUN, generate};
 use crate::scenario::{MAX_NODES, Scenario, Step, StepCommand};
+use crate::sim::ClientSetup;
 
 /// The RNG streams for the application's generator, and for the times and clients of its commands.
 const COMMAND_RNG_STREAM: u64 = 0x_A991;
@@ -25,6 +26,9 @@ const UPGRADE_RNG_STREAM: u64 = 0x_A993;
 /// The last command and the end of the run, in percent of a generated scenario. Its faults end at 60 %.
 const LAST_COMMAND_PERCENT: u64 = 65;
 const END_PERCENT: u64 = 75;
+
+/// The last command in percent of a user's scenario, which runs to its end.
+const LAST_SCRIPTED_COMMAND_PERCENT: u64 = 90;
 
 /// The period of an upgrade's restarts, and its last command, in percent. Faults may delay the activation until they
 /// end, so such a run has its full length.
@@ -40,7 +44,10 @@ const CHUNK_BYTES: u32 = 16 << 10;
 /// The settings that all runs of a test share.
 #[derive(Clone, Debug)]
 pub(super) struct Options {
-    pub(super) protocol: ProtocolName,
+    /// The text of the user's scenario. `None` generates one for each seed.
+    pub(super) scenario: Option<String>,
+    /// `None` selects Raft.
+    pub(super) protocol: Option<ProtocolName>,
     /// `None` selects the smallest cluster that tolerates one faulty node.
     pub(super) nodes: Option<u32>,
     pub(super) commands: u32,
@@ -50,7 +57,7 @@ pub(super) struct Options {
 
 impl Default for Options {
     fn default() -> Self {
-        Self { protocol: ProtocolName::Raft, nodes: None, commands: 200, rules_off: Vec::new() }
+        Self { scenario: None, protocol: None, nodes: None, commands: 200, rules_off: Vec::new() }
     }
 }
 
@@ -81,20 +88,13 @@ pub(super) fn encoding_generator<S: StateMachine<Command: Debug>>(
     })
 }
 
-/// Generates the scenario of `seed`, without commands. An error explains why the test is invalid.
+/// Returns the scenario of `seed`, without commands. An error explains why the test is invalid.
 pub(super) fn fault_scenario(name: &str, options: &Options, seed: u64) -> Result<Scenario, String> {
-    let smallest_fault_tolerant_size = if options.protocol.is_bft() { 4 } else { 3 };
-    let nodes = options.nodes.unwrap_or(smallest_fault_tolerant_size);
-    if !(1..=MAX_NODES).contains(&nodes) {
-        return Err(format!("the number of nodes must be from 1 to {MAX_NODES}, but is {nodes}"));
-    }
-
-    let plan = fault_plan();
-    let mut scenario = generate(options.protocol, nodes, seed, &plan, SHORTEST_RUN, &options.rules_off);
+    let mut scenario = match &options.scenario {
+        Some(toml) => read_faults(toml, options, seed)?,
+        None => generate_faults(options, seed)?,
+    };
     scenario.name = format!("{name}, seed {seed}");
-
-    // Remove the key-value store's commands.
-    scenario.steps.retain(|step| !matches!(step.command, Some(StepCommand::Propose { .. })));
     for client in &mut scenario.clients {
         client.workload = None;
         client.driver = true;
@@ -104,14 +104,69 @@ pub(super) fn fault_scenario(name: &str, options: &Options, seed: u64) -> Result
     Ok(scenario)
 }
 
+fn generate_faults(options: &Options, seed: u64) -> Result<Scenario, String> {
+    let protocol = options.protocol.unwrap_or(ProtocolName::Raft);
+    let smallest_fault_tolerant_size = if protocol.is_bft() { 4 } else { 3 };
+    let nodes = options.nodes.unwrap_or(smallest_fault_tolerant_size);
+    if !(1..=MAX_NODES).contains(&nodes) {
+        return Err(format!("the number of nodes must be from 1 to {MAX_NODES}, but is {nodes}"));
+    }
+
+    let mut scenario = generate(protocol, nodes, seed, &fault_plan(), SHORTEST_RUN, &options.rules_off);
+    // Remove the key-value store's commands.
+    scenario.steps.retain(|step| !matches!(step.command, Some(StepCommand::Propose { .. })));
+    Ok(scenario)
+}
+
+fn read_faults(toml: &str, options: &Options, seed: u64) -> Result<Scenario, String> {
+    let mut scenario = Scenario::from_toml(toml).map_err(|error| format!("the scenario is invalid: {error}"))?;
+    let nodes = scenario.nodes.len() as u32;
+    if options.protocol.is_some_and(|protocol| protocol != scenario.protocol)
+        || options.nodes.is_some_and(|count| count != nodes)
+    {
+        let protocol = scenario.protocol.name();
+        return Err(format!(
+            "the scenario runs {protocol} on {nodes} nodes; remove the calls of `protocol` and `nodes`"
+        ));
+    }
+
+    // A step stays without its request, because later steps may wait for it or use its names.
+    for step in &mut scenario.steps {
+        step.expect.clear();
+        match step.command {
+            Some(StepCommand::Byzantine { .. }) => return Err("the scenario has a Byzantine node; remove it".into()),
+            Some(
+                StepCommand::Propose { .. }
+                | StepCommand::ProposeAs { .. }
+                | StepCommand::Read { .. }
+                | StepCommand::Ask { .. },
+            ) => step.command = None,
+            Some(_) | None => {}
+        }
+    }
+    scenario.expect.clear();
+    scenario.seed = seed;
+    for client in &mut scenario.clients {
+        *client = ClientSetup::manual(client.id);
+    }
+    // Otherwise a replica that leaves a view alone may never learn the results of its commands.
+    scenario.settings.pbft.complain_on_timeout = true;
+    scenario.settings.hybrid.bft.complain_on_timeout = true;
+    Ok(scenario)
+}
+
 /// Completes the scenario of a run with one version.
-pub(super) fn add_commands(scenario: &mut Scenario, count: u32, generate: &Generator) -> Result<(), String> {
-    for Request { at, client, command } in generate_requests(scenario, count, generate, LAST_COMMAND_PERCENT)? {
+pub(super) fn add_commands(scenario: &mut Scenario, options: &Options, generate: &Generator) -> Result<(), String> {
+    let is_generated = options.scenario.is_none();
+    let last_percent = if is_generated { LAST_COMMAND_PERCENT } else { LAST_SCRIPTED_COMMAND_PERCENT };
+    for Request { at, client, command } in generate_requests(scenario, options.commands, generate, last_percent)? {
         let step_command = StepCommand::Ask { client, to: None, operation: command, class: None, consistency: None };
         scenario.steps.push(Step::new(at, step_command));
     }
     scenario.steps.sort_by_key(|step| step.at);
-    scenario.end_at(time_at_percent(scenario, END_PERCENT));
+    if is_generated {
+        scenario.end_at(time_at_percent(scenario, END_PERCENT));
+    }
     Ok(())
 }
 
@@ -164,7 +219,7 @@ fn generate_requests(
         let command = generate(&mut command_rng).map_err(|error| format!("with seed {seed}, {error}"))?;
         let Time(end_micros) = time_at_percent(scenario, last_percent);
         let at = Time(timing_rng.below(end_micros));
-        let client = ClientId(1 + timing_rng.below(scenario.clients.len() as u64));
+        let client = scenario.clients[timing_rng.below(scenario.clients.len() as u64) as usize].id;
         requests.push(Request { at, client, command });
     }
     Ok(requests)

@@ -76,7 +76,7 @@ impl<S: StateMachine<Command: Debug, Output: Debug>> Trial<S> {
             let plan = schedule::plan_upgrade(&scenario, commands, &old.generate, &test.generate)?;
             rollout = Some(Rollout::new(plan, &old.announcement, seed));
         } else {
-            schedule::add_commands(&mut scenario, commands, &test.generate)?;
+            schedule::add_commands(&mut scenario, &test.options, &test.generate)?;
         }
 
         application.is_signed = is_signed;

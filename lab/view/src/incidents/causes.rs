@@ -19,7 +19,7 @@ const TOLERANCE_US: u64 = 1_200_000;
 const CLOSE_DELAY_US: u64 = 5_000_000;
 
 /// A period on the wall clock, in microseconds since the Unix epoch.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Period {
     pub(super) start: u64,
     pub(super) end: u64,
@@ -28,7 +28,7 @@ pub(super) struct Period {
 }
 
 /// A fault that the simulator also has.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Fault {
     Pause,
     SlowDisk(TimeDelta),
@@ -42,6 +42,8 @@ pub(super) struct Cause {
     pub(super) nodes: Vec<NodeId>,
     pub(super) text: String,
     pub(super) fault: Option<Fault>,
+    /// Whether `fault` only has the same effect on the other nodes. It is then simulated, but not drawn.
+    pub(super) is_approximate: bool,
     /// Whether this is only worth mentioning for its effects.
     pub(super) is_routine: bool,
 }
@@ -71,7 +73,7 @@ impl Period {
 
 impl Cause {
     pub(super) fn new(period: Period, nodes: Vec<NodeId>, text: String) -> Self {
-        Self { period, nodes, text, fault: None, is_routine: false }
+        Self { period, nodes, text, fault: None, is_approximate: false, is_routine: false }
     }
 }
 
@@ -141,7 +143,10 @@ pub(super) fn describe_own_fault(group: &[&Symptom], names: &Names) -> Option<Ca
             fault = Some(Fault::Pause);
             ("{subject} did not run for {duration}", String::new())
         }
-        SymptomKind::Blocked => ("The event loop of {subject} was blocked for {duration}", String::new()),
+        SymptomKind::Blocked => {
+            fault = Some(Fault::Pause);
+            ("The event loop of {subject} was blocked for {duration}", String::new())
+        }
         SymptomKind::SlowDisk { slowest } => {
             fault = Some(Fault::SlowDisk(*slowest));
             ("{subject} had a slow disk for {duration}, with waits of up to {detail}", format_seconds(*slowest))
@@ -180,7 +185,7 @@ pub(super) fn describe_own_fault(group: &[&Symptom], names: &Names) -> Option<Ca
     let period = Period::of(symptom);
     let text = text!(template, subject, duration = period.format(), detail);
     let is_routine = matches!(symptom.kind, SymptomKind::Started | SymptomKind::ShutDown | SymptomKind::Transfer);
-    Some(Cause { period, nodes, text, fault, is_routine })
+    Some(Cause { period, nodes, text, fault, is_approximate: symptom.kind == SymptomKind::Blocked, is_routine })
 }
 
 fn describe_call(call: &MachineCall, duration: TimeDelta) -> String {
@@ -247,9 +252,9 @@ fn explain_silence(group: &[&Symptom], symptoms: &[Symptom], names: &Names) -> E
         period = Period { end, is_open: false, ..period };
     }
     let has_run_before = symptoms.iter().any(|symptom| symptom.node == peer && symptom.unix_us < period.start);
-    let fault = if has_run_before && !is_graceful { Some(Fault::Crash) } else { None };
+    let is_approximate = is_graceful || !has_run_before;
     let text = named_text!(names, template, peer, duration = period.format());
-    Explanation::Outage(Cause { fault, ..Cause::new(period, vec![peer], text) })
+    Explanation::Outage(Cause { fault: Some(Fault::Crash), is_approximate, ..Cause::new(period, vec![peer], text) })
 }
 
 /// Describes silences that no node explains by a fault of its own.
@@ -272,8 +277,8 @@ fn describe_silent_links(group: &[&Symptom], names: &Names) -> Cause {
         let pairs: Vec<String> = pairs.iter().map(|pair| list(pair, names)).collect();
         let text =
             text!("For {duration}, there was silence between {pairs}", duration, pairs = pairs.join(", between "));
-        let fault = if nodes.iter().all(|node| has_run(*node)) { Some(Fault::Cut(links)) } else { None };
-        return Cause { fault, ..Cause::new(period, nodes, text) };
+        let is_approximate = !nodes.iter().all(|node| has_run(*node));
+        return Cause { fault: Some(Fault::Cut(links)), is_approximate, ..Cause::new(period, nodes, text) };
     };
     let others: Vec<NodeId> = nodes.iter().copied().filter(|node| *node != centre).collect();
     let was_unheard = links.iter().any(|(from, _)| *from == centre);
@@ -288,8 +293,7 @@ fn describe_silent_links(group: &[&Symptom], names: &Names) -> Cause {
         (false, _) => "{centre} heard nothing from {others} for {duration}",
     };
     let text = named_text!(names, template, centre, others = list(&others, names), duration);
-    let fault = if is_certain { Some(Fault::Cut(links)) } else { None };
     // The nodes that have only lost one peer are not at fault.
     let nodes = if others.len() > 1 || !is_certain { vec![centre] } else { nodes };
-    Cause { fault, ..Cause::new(period, nodes, text) }
+    Cause { fault: Some(Fault::Cut(links)), is_approximate: !is_certain, ..Cause::new(period, nodes, text) }
 }

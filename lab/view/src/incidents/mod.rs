@@ -2,12 +2,13 @@
 //!
 //! `causes` finds the faults. This module attaches the changes of leader, the slow requests and the stalls to them. It
 //! says "so" only if exactly one fault of the old leader fits. `records` draws the faults for a run that has only
-//! symptoms.
+//! symptoms, and `scenario` injects them into the simulator.
 //!
 //! The symptoms are dated by different wall clocks, which are assumed to agree within about a second.
 
 mod causes;
 pub mod records;
+mod scenario;
 #[cfg(test)]
 mod tests;
 
@@ -16,6 +17,7 @@ use quorumscope_core::driver::Stall;
 use quorumscope_core::internal::small_sort;
 use quorumscope_core::record::{Names, Symptom, SymptomKind};
 use quorumscope_core::types::{NodeId, Term, TimeDelta};
+use scenario::Circumstances;
 
 use crate::text::{named_text, text};
 
@@ -36,6 +38,9 @@ pub struct Incident {
     pub nodes: Vec<NodeId>,
     /// The description, without a final full stop.
     pub text: String,
+    /// The leaders that the description names as new, each with its term.
+    pub new_leaders: Vec<(NodeId, Term)>,
+    circumstances: Circumstances,
 }
 
 /// A cause with the effects so far.
@@ -43,6 +48,7 @@ struct Draft {
     cause: Cause,
     /// The leaders that have taken over because of it.
     successors: Vec<NodeId>,
+    new_leaders: Vec<(NodeId, Term)>,
     slowest_request: TimeDelta,
     failed_requests: u32,
     nodes_without_quorum: Vec<NodeId>,
@@ -57,7 +63,8 @@ pub fn find_incidents(symptoms: &[Symptom], names: &Names) -> Vec<Incident> {
     for symptom in symptoms {
         add_effect(&mut drafts, cause_count, symptom, names);
     }
-    let mut incidents: Vec<Incident> = drafts.into_iter().filter_map(|draft| draft.finish(names)).collect();
+    let mut incidents: Vec<Incident> =
+        drafts.iter().filter_map(|draft| draft.finish(&drafts, symptoms, names)).collect();
     small_sort::sort(&mut incidents, |a, b| a.unix_us < b.unix_us);
     incidents
 }
@@ -109,12 +116,13 @@ fn candidates(drafts: &[Draft], period: Period, fits: &dyn Fn(&Cause) -> bool) -
 
 fn add_leader_changes(drafts: &mut Vec<Draft>, symptoms: &[Symptom], names: &Names) {
     let cause_count = drafts.len();
-    for (period, old, new) in leader_changes(symptoms) {
+    for (term, period, old, new) in leader_changes(symptoms) {
         let found = candidates(&drafts[..cause_count], period, &|cause| cause.nodes.contains(&old));
         if let [position] = found[..]
             && old != new
         {
             drafts[position].successors.push(new);
+            drafts[position].new_leaders.push((new, term));
             continue;
         }
         let change = if old == new { "{new} was elected again" } else { "{new} took over from {old}" };
@@ -125,12 +133,12 @@ fn add_leader_changes(drafts: &mut Vec<Draft>, symptoms: &[Symptom], names: &Nam
         };
         let causes: Vec<&str> = found.iter().map(|position| &*drafts[*position].cause.text).collect();
         let text = named_text!(names, &[change, evidence].concat(), old, new, causes = causes.join("; or "));
-        drafts.push(Draft::new(Cause::new(period, vec![old], text)));
+        drafts.push(Draft { new_leaders: vec![(new, term)], ..Draft::new(Cause::new(period, vec![old], text)) });
     }
 }
 
-/// Each change of leader, as its first witness saw it: the time without a leader, the old leader and the new one.
-fn leader_changes(symptoms: &[Symptom]) -> Vec<(Period, NodeId, NodeId)> {
+/// Each change of leader, as its first witness saw it: the term, the time without a leader, and the old and the new one.
+fn leader_changes(symptoms: &[Symptom]) -> Vec<(Term, Period, NodeId, NodeId)> {
     let mut changes: Vec<(Term, Period, NodeId, NodeId)> = Vec::new();
     for symptom in symptoms {
         let SymptomKind::NewLeader { old: Some(old), new, term } = symptom.kind else { continue };
@@ -144,7 +152,7 @@ fn leader_changes(symptoms: &[Symptom]) -> Vec<(Period, NodeId, NodeId)> {
             None => changes.push((term, period, old, new)),
         }
     }
-    changes.into_iter().map(|(_, period, old, new)| (period, old, new)).collect()
+    changes
 }
 
 fn add_effect(drafts: &mut Vec<Draft>, cause_count: usize, symptom: &Symptom, names: &Names) {
@@ -180,6 +188,7 @@ impl Draft {
         Self {
             cause,
             successors: Vec::new(),
+            new_leaders: Vec::new(),
             slowest_request: TimeDelta(0),
             failed_requests: 0,
             nodes_without_quorum: Vec::new(),
@@ -187,8 +196,9 @@ impl Draft {
     }
 
     /// Returns `None` for a routine event without effects.
-    fn finish(self, names: &Names) -> Option<Incident> {
-        let Cause { period, nodes, mut text, is_routine, .. } = self.cause;
+    fn finish(&self, all_drafts: &[Self], symptoms: &[Symptom], names: &Names) -> Option<Incident> {
+        let Cause { period, is_routine, .. } = self.cause;
+        let mut text = self.cause.text.clone();
         let cause_length = text.len();
         for (count, leader) in self.successors.iter().enumerate() {
             text += &named_text!(names, if count == 0 { ", so {leader} took over" } else { ", then {leader}" }, leader);
@@ -196,7 +206,7 @@ impl Draft {
         if !self.nodes_without_quorum.is_empty() {
             text += &text!(
                 "; {nodes} had no quorum",
-                nodes = list(&small_sort::distinct(self.nodes_without_quorum), names)
+                nodes = list(&small_sort::distinct(self.nodes_without_quorum.iter().copied()), names)
             );
         }
         // Requests that were rejected at once have not waited.
@@ -211,7 +221,14 @@ impl Draft {
         if is_routine && text.len() == cause_length {
             return None;
         }
-        Some(Incident { unix_us: period.start, duration: period.duration(), nodes, text })
+        Some(Incident {
+            unix_us: period.start,
+            duration: period.duration(),
+            nodes: self.cause.nodes.clone(),
+            text,
+            new_leaders: self.new_leaders.clone(),
+            circumstances: Circumstances::during(period, all_drafts, symptoms),
+        })
     }
 }
 

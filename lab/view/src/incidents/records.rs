@@ -55,7 +55,8 @@ pub fn to_records(cluster: &ClusterSymptoms) -> Vec<Record> {
             events.push((symptom.end_unix_us(), node, Body::Symptom(Box::new(symptom.clone()))));
         }
     }
-    let causes = causes::find(symptoms, Names::NONE);
+    let mut causes = causes::find(symptoms, Names::NONE);
+    causes.retain(|cause| !cause.is_approximate);
     for cause in &causes {
         add_fault(&mut events, cause, &causes);
     }

@@ -3,6 +3,7 @@
 use quorumscope_core::record::{MachineCall, SymptomLog};
 use quorumscope_core::rng::Rng;
 use quorumscope_core::types::{LogIndex, Time};
+use quorumscope_lab::scenario::{ProtocolName, Run, Scenario};
 use quorumscope_lab::state::Liveness;
 use quorumscope_lab::trace::symptoms::ClusterSymptoms;
 
@@ -171,4 +172,61 @@ fn arbitrary_symptoms_cause_no_panic() {
         assert!(find_incidents(log.list(), Names::NONE).iter().all(|incident| !incident.text.contains('{')));
         assert!(records::to_records(&cluster_of(log)).is_sorted_by_key(|record| record.at));
     }
+}
+
+/// Runs the scenario of the last incident from its text. Returns it, and its leaders in the terms of the real cluster.
+fn simulate(protocol: ProtocolName, voters: u32, rows: &[Row]) -> (Scenario, Vec<String>) {
+    let incident = find_incidents(log_of(rows).list(), Names::NONE).pop().unwrap();
+    assert!(incident.has_scenario(), "{}", incident.text);
+    let scenario = incident.scenario(protocol, &Vec::from_iter((1..=voters).map(NodeId)));
+    let scenario = Scenario::from_toml(&scenario.to_toml()).unwrap();
+    let mut run = Run::new(&scenario).unwrap();
+    run.run_until(scenario.until);
+    assert!(run.error().is_none() && run.simulation().violations().is_empty(), "{}", scenario.to_toml());
+
+    let mut timeline = Timeline::new();
+    timeline.push(run.take_records());
+    let leaders = timeline.terms().iter().map(|band| timeline.names().node(band.leader).replace("node ", "n"));
+    let leaders = leaders.collect();
+    (scenario, leaders)
+}
+
+#[test]
+fn scenario_replaces_the_same_leader() {
+    for (protocol, voters) in [(ProtocolName::Raft, 3), (ProtocolName::Paxos, 5), (ProtocolName::Pbft, 4)] {
+        let others = || (1..=voters).filter(|node| *node != 3);
+        let silences = others().map(|node| (node, 60_000, 4_000, silence(3)));
+        let silent = Vec::from_iter(silences.chain([(1, 2_000, 200, new_leader(2, 3))]));
+        for own in [
+            vec![(3, 60_000, 4_000, SymptomKind::Paused)],
+            vec![(3, 60_000, 4_000, SymptomKind::Blocked)],
+            vec![(3, 64_000, 0, SymptomKind::Started)],
+            others().map(|node| (3, 60_000, 4_000, silence(node))).collect(),
+            vec![],
+        ] {
+            let (scenario, leaders) = simulate(protocol, voters, &[&silent[..], &own].concat());
+            assert!(scenario.about.contains("This is not the same run."));
+            assert!(leaders[0] == "n3" && leaders.iter().any(|leader| leader != "n3"), "{leaders:?} {own:?}");
+        }
+    }
+}
+
+#[test]
+fn scenario_shortens_long_and_overlapping_faults() {
+    let hour = 3_600_000;
+    let rows = [
+        (2, 10_000, 5 * hour, SymptomKind::SlowDisk { slowest: TimeDelta::from_millis(400) }),
+        (1, 60_000, hour, SymptomKind::Paused),
+        (1, 59_000 + hour, hour, SymptomKind::Blocked),
+    ];
+    for protocol in ProtocolName::ALL {
+        let (scenario, _) = simulate(protocol, 4, &rows);
+        assert!(scenario.until < Time(90_000_000) && scenario.about.ends_with("Long periods are shortened."));
+    }
+}
+
+#[test]
+fn slow_state_machine_has_no_scenario() {
+    let kind = SymptomKind::SlowStateMachine { slowest: TimeDelta::from_secs(3), call: MachineCall::Read };
+    assert!(!find_incidents(log_of(&[(1, 60_000, 3_000, kind)]).list(), Names::NONE)[0].has_scenario());
 }

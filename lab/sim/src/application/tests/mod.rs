@@ -276,3 +276,39 @@ fn guide_shows_the_tested_example() {
     let guide = include_str!("../../../../../docs/how-to/test-a-state-machine.md");
     assert!(guide.contains(example), "copy guide.rs into docs/how-to/test-a-state-machine.md");
 }
+
+const CRASHED_LEADER: &str = r#"
+    protocol = "pbft"
+    nodes = 7
+    until = "5s"
+    client = [{ id = "c4", operations = 5, attempts = 2 }]
+    step = [
+        { at = "1s", bind = { old = "leader" }, propose = { set = { key = "x", value = "1" } } },
+        { at = "1500ms", crash = "old" },
+        { at = "4s", restart = "old" },
+    ]
+    expect = [{ at = "5s", committed = { set = { key = "x", value = "1" } } }]
+"#;
+
+#[test]
+fn scenario_supplies_the_faults() {
+    let report = assert_passes(&bank_test::<Bank>().scenario(CRASHED_LEADER).commands(20).seeds(0..2));
+    assert_eq!((report.runs, report.crashes, report.partitions), (2, 2, 0));
+    assert!(report.commands > 10, "{report:?}");
+
+    let test = bank_test::<SkippedField>().scenario(CRASHED_LEADER);
+    assert_fails(&test, FailureKind::Snapshot, &[".protocol(ProtocolName::Pbft).nodes(7)"]);
+    assert_fails(&test.protocol(ProtocolName::Pbft).nodes(7), FailureKind::Snapshot, &[]);
+}
+
+#[test]
+fn unusable_scenario_is_rejected() {
+    let byzantine = CRASHED_LEADER.replace(r#"crash = "old""#, r#"byzantine = { node = "n1", as = ["twins"] }"#);
+    for (test, phrase) in [
+        (bank_test::<Bank>().scenario("nodes = 3"), "the scenario is invalid: "),
+        (bank_test::<Bank>().scenario(CRASHED_LEADER).nodes(4), "runs pbft on 7 nodes"),
+        (bank_test::<Bank>().scenario(&byzantine), "has a Byzantine node"),
+    ] {
+        assert_fails(&test, FailureKind::Setup, &[phrase]);
+    }
+}
