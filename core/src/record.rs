@@ -14,7 +14,8 @@
 //!   until a write is durable.
 //!
 //! See `request` for the clients' operations and results, `command` for operator commands, `any` for the enums that
-//! wrap each protocol's types, `symptom` for the faults that real nodes observe, and `segments` for the parts of a live stream that are kept.
+//! wrap each protocol's types, `symptom` and `timing` for the faults and latencies that real nodes observe, and
+//! `segments` for the parts of a live stream that are kept.
 
 use std::sync::Arc;
 
@@ -38,6 +39,7 @@ mod request;
 mod segments;
 mod status;
 mod symptom;
+mod timing;
 
 pub use any::{AnyHard, AnyMessage, Detail, Recordable};
 pub use command::{Addressing, Command, CommandOf, Direction, Ids, Translate};
@@ -46,6 +48,7 @@ pub use request::{ClientOperation, OperationResult, RequestError};
 pub use segments::{Importance, Segment, Segments};
 pub use status::{StatusChange, StatusTracker};
 pub use symptom::{MAX_SYMPTOMS, MachineCall, Symptom, SymptomFileHeader, SymptomKind, SymptomLog};
+pub use timing::{RequestTiming, Stage, TimedOutcome};
 
 pub use crate::protocol::{Progress, Role, Timer, TimerKind, TransferProgress};
 
@@ -375,6 +378,8 @@ pub enum Body {
     Symptom(Box<Symptom>),
     /// Symptoms that a reader may have missed. A node's ongoing symptoms follow.
     PastSymptoms(Vec<Symptom>),
+    /// A native node has responded to a write of a local caller. A busy node omits most of its quick ones.
+    RequestTimed(Box<RequestTiming>),
 }
 
 /// How the records of a live node reach the relay.
@@ -439,6 +444,7 @@ impl Body {
             | Self::Reporting(_)
             | Self::Symptom(_)
             | Self::PastSymptoms(_)
+            | Self::RequestTimed(_)
             | Self::Ended => true,
             Self::AppliedThrough { .. }
             | Self::ReplyReceived { .. }

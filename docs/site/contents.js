@@ -43,7 +43,7 @@ function inDirectory(directory, names = []) {
 const sections = {
   Introduction: [page("getting-started"), page("index")],
   Tutorials: [
-    ...inDirectory("tutorials", ["command-line", "debugging", "outage", "state-machine", "library"]),
+    ...inDirectory("tutorials", ["command-line", "debugging", "outage", "state-machine", "own-cluster", "library"]),
     ...generated.lessons(),
   ],
   "How-to guides": inDirectory("how-to", [

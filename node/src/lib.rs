@@ -92,6 +92,7 @@ pub use quorumscope_core::types::{LogIndex, NodeId, Term, TimeDelta, WallTime};
 pub use {
     quorumscope_core::driver::Stall,
     quorumscope_core::protocols::hybrid::threat::Level as ThreatLevel,
+    quorumscope_core::record::Stage,
     runtime::hooks::Hooks,
     runtime::observed::{Counters, LATENCY_BOUNDS_US},
     runtime::{NodeError, StopReason},

@@ -35,6 +35,16 @@ for (const [protocol, size, ruleName] of [
         expect(names.at(-1)).not.toBe(old.id);
       }
 
+      await expect(page.getByTestId("latency")).toBeAttached();
+      await lab.openPanel("events");
+      await page.getByTestId("event-filter").fill("bob +2 took");
+      await lab.click(page.getByTestId("event-list").getByText("bob +2").first());
+      await expect(page.getByTestId("event-detail")).toContainText(
+        /answered “bob \+2” \(entry \d+\).*waited longest for/,
+      );
+      await lab.checkScreen("request");
+      await lab.click("follow");
+
       await lab.openPanel("debugger");
       const rule = page.locator(`[data-paper-rule="${ruleName}"]`).first();
       await lab.click(rule.getByRole("button").first());

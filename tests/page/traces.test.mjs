@@ -211,7 +211,7 @@ test("the nodes' files of symptoms open together, and name the incident", async 
   const simulator = await opening;
   await expect(simulator.getByTestId("scenario")).toHaveValue("The faults of an incident");
   await expect(simulator.getByText("This is not the same run. It has the incident's faults")).toBeVisible();
-  await expect(simulator.locator('.ring [data-node=n1]')).toHaveAttribute("data-status", "paused");
+  await expect(simulator.locator(".ring [data-node=n1]")).toHaveAttribute("data-status", "paused");
   await simulator.close();
 
   await lab.click(incident);

@@ -13,7 +13,7 @@ type FileFilter = fn(&str) -> bool;
 
 /// The size budget of each download, in brotli-compressed bytes.
 const BUDGETS: [(&str, u64, FileFilter); 10] = [
-    ("the page", 1_515_000, is_page_file),
+    ("the page", 1_519_000, is_page_file),
     ("trace files", 285_000, |name| name.contains(crate::page::TRACES)),
     ("the scenario editor", 95_000, |name| name == crate::page::EDITOR),
     ("the debugger's Code tab", 55_000, |name| name.starts_with(crate::page::CODE)),
@@ -106,7 +106,7 @@ mod tests {
     #[test]
     fn new_file_counts_towards_budget() {
         for (module, new_file, budget) in [
-            ("laboratory/quorumscope_web_bg.wasm", "fonts/sans.woff2", 1_515_000),
+            ("laboratory/quorumscope_web_bg.wasm", "fonts/sans.woff2", 1_519_000),
             ("quorum-scope.wasm", "quorum-scope.css", 930_000),
         ] {
             assert!(check_budgets(&[(module.into(), budget)]).is_ok());

@@ -308,7 +308,7 @@ impl Gateway {
             // A retry replaces the in-flight attempt. That attempt may still commit, so report a timeout.
             Some(PendingEntry { request: PendingRequest::InSession(earlier_caller), .. }) => {
                 let replaced = std::mem::replace(earlier_caller, caller);
-                self.respond(replaced, Err(ProposeError::TimedOut));
+                self.respond(replaced, Err(ProposeError::TimedOut(None)));
             }
             Some(_) => self.respond(caller, Err(ProposeError::AlreadyPending)),
             None => {
@@ -436,7 +436,7 @@ impl Gateway {
         {
             self.pending_bytes -= command.bytes.len();
             if !caller.is_reserved() && is_abandoned(caller) {
-                self.respond(caller, Err(ProposeError::TimedOut));
+                self.respond(caller, Err(ProposeError::TimedOut(None)));
             } else if self.window.is_too_late(now - received_at, deadline - now) {
                 self.respond(caller, Err(ProposeError::Overloaded));
             } else {
@@ -531,7 +531,7 @@ impl Gateway {
         // An earlier attempt may still commit even if this one was rejected.
         let account_for_earlier_attempts = |error: ProposeError| {
             if is_in_doubt && error.is_rejection() && error != ProposeError::NumberReused {
-                ProposeError::TimedOut
+                ProposeError::TimedOut(None)
             } else {
                 error
             }

@@ -9,7 +9,8 @@
 //!    Begin another turn at once if [`Driver::has_unsubmitted`], and otherwise by [`Driver::next_deadline`].
 //!
 //! `submit` admits requests, and `gateway` holds them until their outcome is known. `forward` connects a follower's
-//! gateway to the leader. `progress` decides readiness, from `tracker`, `reports` and `watchdog`. `availability` guards
+//! gateway to the leader, and `stages` tells what a request waits for.
+//! `progress` decides readiness, from `tracker`, `reports` and `watchdog`. `availability` guards
 //! membership changes, and `goal` plans them. `reclaim` reacts to `disk_pressure`, and `backpressure` to the state
 //! machine's `load`.
 //! `pacing` limits the log that is retained for a lagging peer, and `batching` fills the bundles of a busy PBFT node.
@@ -31,6 +32,7 @@ mod reclaim;
 mod reports;
 mod request;
 mod response;
+mod stages;
 mod submit;
 #[cfg(test)]
 mod tests;
@@ -127,7 +129,7 @@ impl Driver {
 
     /// Periodic maintenance: expires and retransmits requests, reclaims disk space, and samples progress.
     pub fn sweep(&mut self, cx: &Context<'_>, pressure: &DiskPressure) {
-        self.gateway.expire(cx.now);
+        self.gateway.expire(cx.now, &stages::locator(&self.settings, cx));
         self.check_machine_load(cx);
         self.retransmit(cx);
         self.check_disk_space(cx, pressure);

@@ -3,6 +3,7 @@
 //! A proposal returns its index and term, or an error that says whether the command may still commit.
 
 use crate::protocol::Outcome;
+use crate::record::Stage;
 use crate::types::{LogIndex, NodeId, Term};
 use bytes::Bytes;
 
@@ -94,9 +95,9 @@ pub enum ProposeError {
     /// The node lost leadership after appending the command. The command may still commit.
     #[error("the node lost leadership before the command was committed; the command may still commit")]
     LeadershipLost,
-    /// The request timed out. The command may still commit.
-    #[error("the request timed out; the command may still commit")]
-    TimedOut,
+    /// The request timed out, in this stage if that is known. The command may still commit.
+    #[error("the request timed out{}; the command may still commit", waiting_hint(*.0))]
+    TimedOut(Option<Stage>),
     /// The node stopped after a storage error. The command may still commit if it reached the disk or another node.
     #[error("the node stopped after a storage error ({0}); the command may still commit")]
     Storage(String),
@@ -114,9 +115,13 @@ impl ProposeError {
             Self::NotLeader { .. } | Self::Overloaded | Self::TooLarge { .. } | Self::AlreadyPending => true,
             Self::DiskFull | Self::NoSession | Self::Forgotten | Self::Unacknowledged => true,
             Self::NoVote | Self::NumberReused | Self::Declined => true,
-            Self::LeadershipLost | Self::TimedOut | Self::Storage(_) | Self::Stopped | Self::Expired => false,
+            Self::LeadershipLost | Self::TimedOut(_) | Self::Storage(_) | Self::Stopped | Self::Expired => false,
         }
     }
+}
+
+fn waiting_hint(stage: Option<Stage>) -> String {
+    stage.map(|stage| format!(" while it waited for {}", stage.awaited())).unwrap_or_default()
 }
 
 fn leader_hint(leader: Option<NodeId>) -> String {

@@ -25,6 +25,7 @@ const RUST_GUIDES = [
   "docs/how-to/test-a-state-machine.md",
   "docs/how-to/upgrade-a-state-machine.md",
   "docs/tutorials/library.md",
+  "docs/tutorials/own-cluster.md",
   "docs/tutorials/state-machine.md",
 ];
 

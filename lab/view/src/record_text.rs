@@ -7,7 +7,7 @@ use quorumscope_core::machine::kv::Operation;
 use quorumscope_core::protocols::raft;
 use quorumscope_core::record::{
     AnyHard, AnyMessage, Body, ClientOperation, DropReason, EarlyAckOutcome, Endpoint, Names, OperationResult, Record,
-    Reporting, StatusChange, SymptomKind, Verdict,
+    Reporting, RequestTiming, StatusChange, SymptomKind, TimedOutcome, Verdict,
 };
 use quorumscope_core::storage::Write;
 use quorumscope_core::types::{LogIndex, NodeId, RecordId, WriteId};
@@ -242,6 +242,7 @@ pub(crate) fn describe(
                 _ => out.set_headline("{text}"),
             }
         }
+        Body::RequestTimed(timing) => describe_timing(timing, out),
         Body::PastSymptoms(symptoms) => {
             bind!(out, count = symptoms.len()).set_sentence("Earlier symptoms are restated: {count}.")
         }
@@ -333,6 +334,27 @@ pub(crate) fn describe(
         }
     };
     description
+}
+
+fn describe_timing<'a>(timing: &RequestTiming, out: &'a mut Description) -> &'a mut Description {
+    bind!(out, label = printable(&timing.label), duration = timing.duration);
+    match &timing.outcome {
+        TimedOutcome::Applied { index, stages } => {
+            for (stage, duration) in stages {
+                out.show_value(stage.name(), duration);
+            }
+            bind!(out, index)
+                .set_sentence("{node} answered “{label}” (entry {index}) after {duration}.")
+                .set_detail_line("{node}: “{label}” took {duration}");
+            if let Some((longest, _)) = stages.iter().max_by_key(|(_, duration)| *duration) {
+                bind!(out, awaited = longest.awaited()).add_sentence("It waited longest for {awaited}.");
+            }
+            out
+        }
+        TimedOutcome::Failed { text } => bind!(out, error = printable(text))
+            .set_sentence("“{label}” failed on {node} after {duration}: {error}.")
+            .set_detail_line("{node}: “{label}” failed after {duration}"),
+    }
 }
 
 /// Whether a record sends Raft's RequestVote, or the reply to it.

@@ -25,7 +25,7 @@ use std::sync::Arc;
 use quorumscope_core::event::Event;
 use quorumscope_core::record::{Body, Detail, Names, Record, Reporting, Role};
 use quorumscope_core::replica::epoch;
-use quorumscope_core::types::{LogIndex, NodeId, RecordId, Term, Time};
+use quorumscope_core::types::{LogIndex, NodeId, RecordId, Term, Time, TimeDelta};
 use quorumscope_lab::protocols::ProtocolName;
 use quorumscope_lab::state::Liveness;
 use strum::EnumCount;
@@ -67,6 +67,10 @@ const CACHED_VIEWS: usize = 2;
 
 /// The maximum number of marks. At this number, every other mark of the most frequent kind is discarded.
 const MAX_MARKS: usize = 16_384;
+
+/// The period that one [`Latency`] covers, and their maximum number. At this number, neighbours are merged.
+const LATENCY_PERIOD: TimeDelta = TimeDelta::from_millis(100);
+const MAX_LATENCIES: usize = 2_048;
 
 /// The kind of event that a mark shows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, EnumCount)]
@@ -131,6 +135,15 @@ pub struct TermBand {
     pub to: Option<Time>,
 }
 
+/// The slowest write that native nodes have answered within a short period.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Latency {
+    /// The time of the response.
+    pub at: Time,
+    /// The write's duration.
+    pub duration: TimeDelta,
+}
+
 /// The departure of a message's duplicate.
 #[derive(Clone, Copy, Debug)]
 struct Duplicate {
@@ -186,6 +199,8 @@ pub struct Timeline {
     /// The marks, in order.
     marks: Vec<Mark>,
     terms: Vec<TermBand>,
+    /// The latencies, in order. They outlast the segments of their records.
+    latencies: Vec<Latency>,
     /// The bands before this index have ended.
     first_open_band: usize,
     /// The duplicates, in order. Their records do not state the number of the copy.
@@ -305,6 +320,9 @@ impl Timeline {
             self.start_time = record.at;
         }
 
+        if let Body::RequestTimed(timing) = &record.body {
+            self.add_latency(Latency { at: record.at, duration: timing.duration });
+        }
         let event_mark = self.observe_before_fold(&record);
         let node = record.node.and_then(|id| self.end_view.nodes.get(&id));
         let known_node = node.filter(|node| node.liveness != Liveness::Unknown);
@@ -319,6 +337,26 @@ impl Timeline {
         }
 
         self.store(Arc::new(record), encoding);
+    }
+
+    fn add_latency(&mut self, latency: Latency) {
+        let slower = |a: Latency, b: Latency| if b.duration > a.duration { b } else { a };
+        if let Some(last) = self.latencies.last_mut()
+            && last.at.0 / LATENCY_PERIOD.0 == latency.at.0 / LATENCY_PERIOD.0
+        {
+            *last = slower(*last, latency);
+            return;
+        }
+        if self.latencies.len() == MAX_LATENCIES {
+            self.latencies = self.latencies.chunks(2).map(|pair| slower(pair[0], pair[1])).collect();
+        }
+        self.latencies.push(latency);
+    }
+
+    /// The latencies of the writes that native nodes have recorded, in order.
+    #[must_use]
+    pub fn latencies(&self) -> &[Latency] {
+        &self.latencies
     }
 
     fn store(&mut self, record: Arc<Record>, encoding: Option<&[u8]>) {
@@ -645,6 +683,7 @@ impl Timeline {
         let last_time = position.checked_sub(1).and_then(|last| self.record(last)).map_or(Time(0), |record| record.at);
         self.marks.retain(|mark| mark.position <= position);
         self.terms.retain(|band| band.from <= last_time);
+        self.latencies.retain(|latency| latency.at <= last_time);
         for band in &mut self.terms {
             band.to = band.to.filter(|to| *to <= last_time);
         }

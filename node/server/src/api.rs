@@ -167,7 +167,7 @@ pub async fn serve(listener: TcpListener, context: Context, spans: Option<mpsc::
 impl KvService {
     /// Waits for the event loop, up to the configured request timeout.
     async fn with_timeout<T>(&self, response: impl Future<Output = T>) -> Result<T, Problem> {
-        tokio::time::timeout(self.timeout(), response).await.map_err(|_| ProposeError::TimedOut.into())
+        tokio::time::timeout(self.timeout(), response).await.map_err(|_| ProposeError::TimedOut(None).into())
     }
 
     async fn observe(&self) -> Result<Observation, Problem> {

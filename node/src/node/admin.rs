@@ -32,7 +32,7 @@ const GRACE_PERIOD: Duration = Duration::from_secs(3);
 /// A leadership transfer is repeated after this many election timeouts. The leader accepts no command during the first.
 const TRANSFER_ELECTION_TIMEOUTS: u32 = 4;
 
-const TIMED_OUT: RequestError = RequestError::OutcomeUnknown(UnknownOutcome::TimedOut);
+const TIMED_OUT: RequestError = RequestError::OutcomeUnknown(UnknownOutcome::TimedOut(None));
 
 /// An operation that needs the leader.
 enum Operation<'a> {
@@ -293,7 +293,7 @@ impl Connection {
         if !is_in_doubt {
             return Err(rejection.into());
         }
-        let cause = self.replica.stop_reason().map_or(UnknownOutcome::TimedOut, UnknownOutcome::Stopped);
+        let cause = self.replica.stop_reason().map_or(UnknownOutcome::TimedOut(None), UnknownOutcome::Stopped);
         Err(RequestError::OutcomeUnknown(cause))
     }
 

@@ -2,6 +2,7 @@
 
 use quorumscope_core::driver::Stall;
 use quorumscope_core::machine::EncodingError;
+use quorumscope_core::record::Stage;
 use quorumscope_core::types::{LogIndex, NodeId};
 
 use crate::runtime::StopReason;
@@ -110,10 +111,15 @@ pub enum Rejection {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum UnknownOutcome {
-    /// The request reached a log, or may have, but no result arrived before the timeout.
-    #[error("no result arrived before the timeout")]
-    TimedOut,
+    /// The request reached a log, or may have, but no result arrived before the timeout. A proposal states what it was
+    /// waiting for, unless the node itself was too busy to tell.
+    #[error("no result arrived before the timeout{}", waiting_hint(*.0))]
+    TimedOut(Option<Stage>),
     /// The node stopped while the request was pending, for this reason.
     #[error("the node has stopped: {0}")]
     Stopped(StopReason),
+}
+
+fn waiting_hint(stage: Option<Stage>) -> String {
+    stage.map(|stage| format!("; the request was waiting for {}", stage.awaited())).unwrap_or_default()
 }

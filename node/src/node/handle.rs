@@ -424,7 +424,7 @@ impl Connection {
         }
         let execution = self.replica.execute(Command { bytes, adds_data, timeout: time_left }, None);
         let result = timeout(time_left.saturating_add(GRACE_PERIOD), execution).await;
-        match result.unwrap_or(Err(ProposeError::TimedOut)) {
+        match result.unwrap_or(Err(ProposeError::TimedOut(None))) {
             Ok(response) => Ok(response),
             Err(error) => Err(self.to_request_error(error).await),
         }
@@ -473,14 +473,14 @@ impl Connection {
             ProposeError::Storage(_) | ProposeError::Stopped => {
                 RequestError::OutcomeUnknown(UnknownOutcome::Stopped(self.replica.failure().await))
             }
+            ProposeError::TimedOut(stage) => RequestError::OutcomeUnknown(UnknownOutcome::TimedOut(stage)),
             // The session errors occur only if the node has given up on an earlier attempt.
             ProposeError::LeadershipLost
-            | ProposeError::TimedOut
             | ProposeError::AlreadyPending
             | ProposeError::NoSession
             | ProposeError::Forgotten
             | ProposeError::Expired
-            | ProposeError::NumberReused => RequestError::OutcomeUnknown(UnknownOutcome::TimedOut),
+            | ProposeError::NumberReused => RequestError::OutcomeUnknown(UnknownOutcome::TimedOut(None)),
         }
     }
 }

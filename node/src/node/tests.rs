@@ -266,7 +266,7 @@ async fn request_without_quorum_is_rejected_unless_it_reached_a_log() {
     cluster.kill(2).await;
     cluster.kill(3).await;
     let result = cluster.node(0).with_timeout(Duration::from_millis(200)).propose(deposit(1)).await;
-    assert_eq!(result, Err(RequestError::OutcomeUnknown(UnknownOutcome::TimedOut)));
+    assert_eq!(result, Err(RequestError::OutcomeUnknown(UnknownOutcome::TimedOut(Some(crate::Stage::Agreement)))));
 }
 
 #[tokio::test]

@@ -162,6 +162,7 @@ impl<P: NativeProtocol> Replica<P> {
 
     pub(super) fn handle_driver_outputs(&mut self, now: MonoTime, outbound: &mut Outbound) {
         while let Some(output) = self.driver.next_output() {
+            self.observe_submissions(now, &output);
             match output {
                 Output::Respond(request, result) => self.respond(now, request, result),
                 Output::Send(to, packet) => self.send_driver_packet(to, packet, outbound),
@@ -191,8 +192,11 @@ impl<P: NativeProtocol> Replica<P> {
         let has_failed = result.is_err();
         // The other quick rejections, such as a redirect, are routine or the caller's fault.
         let is_refused = matches!(result, Err(ProposeError::Overloaded | ProposeError::DiskFull));
-        let Some(requested_at) = self.state.callers.respond(request, result) else { return };
-        let slowest = now - requested_at;
+        let Some(call) = self.state.callers.remove(request) else { return };
+        self.record_timing(&call, &result);
+        // The caller may have dropped its receiver.
+        drop(call.caller.send(result));
+        let slowest = now - call.requested_at;
         if slowest >= SLOW_REQUEST || is_refused {
             self.observe_symptom(
                 SymptomKind::SlowRequests { slowest, failed: has_failed.into() },

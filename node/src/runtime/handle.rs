@@ -16,7 +16,7 @@ use quorumscope_core::log::Log;
 use quorumscope_core::machine::session::{OneOff, Owner};
 use quorumscope_core::membership::MembershipChange;
 use quorumscope_core::protocol::{ChangeRejection, OperatorResponse, ReadConsistency};
-use quorumscope_core::record::NodeStatus;
+use quorumscope_core::record::{NodeStatus, Stage};
 use quorumscope_core::snapshot::Snapshot;
 use quorumscope_core::types::{LogIndex, NodeId};
 use tokio::sync::{mpsc, oneshot, watch};
@@ -34,6 +34,9 @@ use super::{Machine, StateCopy, StopReason};
 /// they cover several heartbeats or progress reports.
 const AVAILABILITY_CHECKS: u32 = 75;
 const AVAILABILITY_INTERVAL: Duration = Duration::from_millis(20);
+
+/// How long the error of a write waits for a busy event loop to name its stage.
+const STAGE_TIMEOUT: Duration = Duration::from_millis(100);
 
 /// A handle for sending requests to one replica. Clones refer to the same replica.
 #[derive(Clone)]
@@ -69,6 +72,7 @@ pub(super) enum Control {
     Operate(Option<NodeId>, OperatorRequest, oneshot::Sender<OperatorReport>),
     ChangeMembers(MembershipChange, oneshot::Sender<Option<OperatorResponse>>),
     Observe(oneshot::Sender<Observation>),
+    OldestStage(oneshot::Sender<Option<Stage>>),
     LocalRead(Box<dyn FnOnce(&ReplicaView<'_>) + Send>),
     SetPaused(bool),
     Halt(executor::StopReason),
@@ -137,7 +141,7 @@ impl Handle {
     /// As for [`Self::execute`].
     pub async fn propose(&self, proposal: Proposal, timeout: Duration) -> Result<ProposeResponse, ProposeError> {
         let pending = self.request(Request::Propose(proposal));
-        let result = tokio::time::timeout(timeout, pending).await.map_err(|_| ProposeError::TimedOut)?;
+        let result = tokio::time::timeout(timeout, pending).await.map_err(|_| ProposeError::TimedOut(None))?;
         result.and_then(into_propose_response)
     }
 
@@ -262,6 +266,24 @@ impl Handle {
     /// Returns the node's status and counters, or `None` if the node has stopped.
     pub async fn observe(&self) -> Option<Observation> {
         self.call(Control::Observe).await
+    }
+
+    /// Waits for a write for at most `timeout`, which must be the same for all writes to this replica.
+    ///
+    /// # Errors
+    /// [`ProposeError::TimedOut`] with what the write was waiting for, or the write's own error.
+    pub async fn limit_write<T>(
+        &self,
+        timeout: Duration,
+        write: impl Future<Output = Result<T, ProposeError>>,
+    ) -> Result<T, ProposeError> {
+        let mut write = std::pin::pin!(write);
+        if let Ok(result) = tokio::time::timeout(timeout, &mut write).await {
+            return result;
+        }
+        // The write has not been dropped, so it is the oldest that still has a caller.
+        let stage = tokio::time::timeout(STAGE_TIMEOUT, self.call(Control::OldestStage)).await;
+        Err(ProposeError::TimedOut(stage.ok().flatten().flatten()))
     }
 
     /// Waits for a fatal error or the end of the event loop. The node rejects requests from then on.

@@ -49,6 +49,7 @@ mod shared_log;
 pub mod signatures;
 mod symptoms;
 pub mod tabs;
+mod timing;
 pub mod verification;
 
 pub use error::{NodeError, StartError, StopReason};

@@ -35,6 +35,7 @@ use super::shared_log::SharedWriter;
 use super::signatures::Keys;
 use super::symptoms::Symptoms;
 use super::tabs::TabRoom;
+use super::timing::RequestTimer;
 use super::verification::Verification;
 use super::{Event, GroupId, Machine, NodeSettings, Options, StartError, StateCopy};
 use crate::net::link::RelayLink;
@@ -134,6 +135,7 @@ pub struct Replica<P: NativeProtocol> {
 #[derive(Debug, Default)]
 pub(super) struct ReplicaState {
     pub(super) is_paused: bool,
+    pub(super) request_timer: RequestTimer,
     /// Frames received from the relay while paused.
     pub(super) paused_frames: VecDeque<Frame>,
     /// The reason for which the relay last closed the connection.
@@ -469,12 +471,13 @@ impl<P: NativeProtocol> Replica<P> {
 
         self.monitor.observe(now, self.executor.status_summary());
         self.observe_leader(now);
+        self.observe_progress(now);
         self.deliver_responses(now, events);
-        self.publish_records();
         self.report_progress(events);
 
         self.with_driver(now, Driver::end_turn);
         self.handle_driver_outputs(now, outbound);
+        self.publish_records();
         self.has_input |= self.driver.has_unsubmitted() && !self.state.is_paused;
     }
 

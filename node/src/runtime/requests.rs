@@ -2,13 +2,14 @@
 
 use std::sync::Arc;
 
-use quorumscope_core::driver::{DiskPressure, Driver};
+use quorumscope_core::driver::{DiskPressure, Driver, Request};
 use quorumscope_core::membership::MembershipChange;
 use quorumscope_core::record::Body;
 use quorumscope_core::types::{LogIndex, MonoTime, NodeId};
 use tokio::sync::oneshot;
 
 use super::Replica;
+use super::callers::PendingCall;
 use super::handle::{Control, ReplicaView};
 use super::machine::PendingBackup;
 use super::observed::{Counters, Observation};
@@ -21,7 +22,14 @@ impl<P: NativeProtocol> Replica<P> {
         let now = self.clock.now().mono;
         match control {
             Control::Request(request, caller) => {
-                let id = self.state.callers.insert(caller, now);
+                let command = match &request {
+                    Request::Execute(command, _) | Request::ExecuteOneOff(command, _) if self.times_requests() => {
+                        Some(command.bytes.clone())
+                    }
+                    _ => None,
+                };
+                let id =
+                    self.state.callers.insert(PendingCall { caller, requested_at: now, command, submitted_at: None });
                 self.with_driver(now, |driver, cx| driver.on_request(cx, disk_pressure, id, request));
             }
             Control::Requests(requests) => {
@@ -32,6 +40,7 @@ impl<P: NativeProtocol> Replica<P> {
             Control::CheckChange(change, response) => _ = response.send(self.check_availability(now, &change)),
             Control::Backup(response) => self.start_backup(response),
             Control::Observe(response) => drop(response.send(self.observe(now, disk_pressure))),
+            Control::OldestStage(response) => _ = response.send(self.oldest_stage(now)),
             Control::LocalRead(read) => read(&ReplicaView {
                 machine: self.executor.machine(),
                 log: self.executor.log(),
@@ -72,6 +81,7 @@ impl<P: NativeProtocol> Replica<P> {
         }
         self.with_driver(now, |driver, cx| driver.sweep(cx, disk_pressure));
         self.sample_symptoms(now);
+        self.state.request_timer.recorded_count = 0;
     }
 
     /// Starts a backup. Only one runs at a time, because each needs as much memory as the state.

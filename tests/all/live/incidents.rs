@@ -1,11 +1,13 @@
-//! An application's incident reaches a viewer that comes later than the relay, which comes later than a restart.
+//! An application's incidents and slow requests reach a viewer.
 
 use std::time::Duration;
 
-use quorumscope_core::record::{Names, SymptomLog};
+use quorumscope_core::record::{Body, Names, Stage, SymptomLog, TimedOutcome};
+use quorumscope_lab::protocols::ProtocolName;
 use quorumscope_node::testing::TestCluster;
 use quorumscope_node::{Context, ProtocolKind, Relay, StateMachine};
 use quorumscope_view::incidents::find_incidents;
+use quorumscope_view::search::Query;
 use serde::{Deserialize, Serialize};
 
 use super::harness::{ROOM, TestRelay, Watcher, test_tokens, with_timeout};
@@ -61,5 +63,41 @@ async fn slow_command_is_named_although_no_relay_ran() {
                 incidents.iter().any(|incident| incident.unix_us < restart_us && incident.text.contains(&expected))
             })
             .await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "runs nodes behind the relay"]
+async fn label_finds_a_request_and_the_stage_that_delayed_it() {
+    for (protocol, node_count) in [(ProtocolKind::Raft, 3), (ProtocolKind::Pbft, 4)] {
+        let relay = TestRelay::start_with(|relay| relay.watch_any(ROOM)).await;
+        let mut cluster = TestCluster::start(protocol, node_count, Sleeper::default).await.unwrap();
+        cluster.config_mut(0).relay = Some(Relay::new(relay.peer_url(), test_tokens().node));
+        cluster.restart(0).await.unwrap();
+        let mut viewer = Watcher::observer(&relay).await;
+        viewer.wait_for_record("the node reports", |record| matches!(record.body, Body::NodeState(_))).await;
+
+        cluster.node(0).propose(0).await.unwrap();
+        let applied = cluster.node(0).propose(1_500).await.unwrap();
+        let query = Query::parse("sleep 1500").unwrap();
+        let mut found = None;
+        viewer
+            .wait_for_record("the search finds the request", |record| {
+                if let Body::RequestTimed(timing) = &record.body
+                    && query.matches(record, ProtocolName::Raft, |_| None, Names::NONE)
+                {
+                    found = Some(timing.clone());
+                }
+                found.is_some()
+            })
+            .await;
+
+        let timing = found.unwrap();
+        let TimedOutcome::Applied { index, stages } = &timing.outcome else { panic!("{timing:?}") };
+        assert_eq!(*index, applied.index);
+        assert_eq!(stages.iter().map(|(_, duration)| duration.0).sum::<u64>(), timing.duration.0);
+        // A follower gets the leader's response while its own state machine is still busy.
+        let is_in_machine = |stage: &Stage| matches!(stage, Stage::Queue | Stage::Apply);
+        assert!(stages.iter().any(|(stage, _)| is_in_machine(stage)), "{timing:?}");
     }
 }

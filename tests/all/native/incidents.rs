@@ -58,6 +58,29 @@ fn assert_faults_are_named(protocol: &str) {
 
 #[test]
 #[ignore = "starts the executable"]
+fn timeout_says_what_the_write_waited_for() {
+    for (protocol, awaited) in [("raft", "a quorum to store it"), ("pbft", "the replicas to agree on its order")] {
+        let plan = ClusterPlan::new(&binary(), protocol).with_override("CONSENSUS_REQUEST_TIMEOUT", "1s");
+        // A Raft leader steps down if its followers' disks take longer than the election timeout.
+        let cluster = Cluster::launch(plan.with_override("CONSENSUS_ELECTION_TIMEOUT", "4s"));
+        cluster.set("x", "1");
+        // A busy machine may change the leader meanwhile.
+        eventually("the error names the stage", || {
+            let leader = cluster.await_leader();
+            for node in cluster.nodes() {
+                cluster.set_faults(node, &json!({ "disk_delay_ms": if node == leader { 0 } else { 2_000 } }));
+            }
+            let reply = cluster.connect(leader, Duration::from_secs(10)).request("PUT /kv/x", "2").ok();
+            for node in cluster.nodes() {
+                cluster.set_faults(node, &json!({}));
+            }
+            reply.filter(|reply| reply.status == 504 && reply.body.contains(&format!("while it waited for {awaited}")))
+        });
+    }
+}
+
+#[test]
+#[ignore = "starts the executable"]
 fn raft_faults_are_named_afterwards() {
     assert_faults_are_named("raft");
 }

@@ -6,6 +6,7 @@ mod chaos;
 mod faults;
 mod incidents;
 mod operations;
+mod seats;
 mod shipped;
 mod verifying;
 

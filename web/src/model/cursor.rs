@@ -19,7 +19,7 @@ use quorumscope_view::chart::{Chart, Charts};
 use quorumscope_view::incidents::{Incident, find_incidents};
 use quorumscope_view::lanes::Lanes;
 use quorumscope_view::machine_state::MAX_REPLAYED_INDEX;
-use quorumscope_view::timeline::{EncodedRecords, Mark, MarkKind, Observer, TermBand, Timeline};
+use quorumscope_view::timeline::{EncodedRecords, Latency, Mark, MarkKind, Observer, TermBand, Timeline};
 use quorumscope_view::view_model::RingStyle;
 
 use super::selection::Selection;
@@ -123,6 +123,8 @@ pub struct Marks {
     pub marks: Vec<Mark>,
     /// The terms and their leaders.
     pub terms: Vec<TermBand>,
+    /// The latencies of writes to native nodes.
+    pub latencies: Vec<Latency>,
     /// The periods whose records are missing.
     pub gaps: Vec<(Time, Time)>,
     /// How many records are known.
@@ -367,6 +369,7 @@ impl Cursor {
             names: self.timeline.names().clone(),
             marks: self.timeline.marks().to_vec(),
             terms: self.timeline.terms().to_vec(),
+            latencies: self.timeline.latencies().to_vec(),
             gaps: self.gaps.periods.clone(),
             records: self.timeline.len(),
             duration_seconds: (self.known_until - self.start_time).whole_micros() / 1_000_000,

@@ -57,3 +57,9 @@ pub fn short_band_label(term: Term) -> String {
 pub fn speed_label(name: &str, is_fastest: bool) -> String {
     if is_fastest { FASTEST.into() } else { format!("{name} ×") }
 }
+
+/// The description of the strip of latencies.
+#[must_use]
+pub fn latency_label(slowest: &str) -> String {
+    format!("Latency of writes, up to {slowest}. Amber is 1 s or more.")
+}

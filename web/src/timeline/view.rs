@@ -8,7 +8,7 @@ use core::cmp::Ordering;
 use quorumscope_core::record::Names;
 use quorumscope_core::types::Time;
 use quorumscope_lab::scenario::ProtocolName;
-use quorumscope_view::timeline::{Mark, MarkKind, TermBand};
+use quorumscope_view::timeline::{Latency, Mark, MarkKind, TermBand};
 use quorumscope_view::view_model;
 use yew::prelude::*;
 
@@ -288,11 +288,40 @@ fn render_run_lane(props: &RunLaneProps) -> Html {
     html! {
         <g transform={format!("translate(0 {:.0})", props.top)}>
             { for bands }
+            { latency_strip(&props.marks.latencies, &ruler) }
             { for gaps.map(|(x, width)| html! { <path class="missing" d={format!("M{x:.1} {gap_y:.1}h{width:.1}")} /> }) }
             { for thin_marks(&props.marks.marks, &ruler).into_iter().map(|(mark, x)| render_mark(mark, x, &props.marks)) }
             { for props.hits.iter().flat_map(|hits| hit_positions(hits, &ruler)).map(|x| html! { <path class="hit" data-testid="hit" d={format!("M{x} 1v7")} /> }) }
         </g>
     }
+}
+
+/// Renders a bar for the slowest write in every few pixels, between the bands and the axis. The scale is logarithmic.
+fn latency_strip(latencies: &[Latency], ruler: &Ruler) -> Option<Html> {
+    const BAR_WIDTH: i64 = 3;
+    /// A write of this many microseconds is a symptom, and has the full height.
+    const SLOW_US: u64 = 1_000_000;
+    let mut bars: Vec<(i64, u64)> = Vec::new();
+    for latency in latencies.iter().filter(|latency| ruler.contains(Micros::from(latency.at))) {
+        let x = ruler.x(Micros::from(latency.at)) as i64 / BAR_WIDTH * BAR_WIDTH;
+        match bars.last_mut() {
+            Some((last_x, slowest_us)) if *last_x == x => *slowest_us = latency.duration.0.max(*slowest_us),
+            _ => bars.push((x, latency.duration.0)),
+        }
+    }
+    let slowest_us = bars.iter().map(|(_, micros)| *micros).max()?;
+    let baseline = (SINGLE_RUN.height - AXIS_HEIGHT) as i64;
+    let path = |is_slow: bool| -> String {
+        let bars = bars.iter().filter(|(_, micros)| (*micros >= SLOW_US) == is_slow);
+        // One pixel for each doubling from 4 ms on.
+        bars.map(|(x, micros)| format!("M{x} {baseline}v-{}", (micros / 1_950).max(2).ilog2().min(9))).collect()
+    };
+    Some(html! {
+        <g class="latency" data-testid="latency">
+            <title>{ text::latency_label(&format_micros(slowest_us as f64)) }</title>
+            <path d={path(false)} /><path class="slow" d={path(true)} />
+        </g>
+    })
 }
 
 /// Renders the time axis labels for the given time window, width and height.

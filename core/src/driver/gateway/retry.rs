@@ -7,9 +7,11 @@
 use litemap::LiteMap;
 
 use crate::entry::Proposal;
+use crate::record::Stage;
 use crate::types::{MonoTime, NodeId, TimeDelta};
 
 use super::{Gateway, PendingEntry, PendingRequest, RequestName};
+use crate::driver::request::RequestId;
 use crate::driver::response::ProposeError;
 
 /// How long a follower waits for the leader's response before it assumes that a packet was lost.
@@ -179,8 +181,29 @@ impl Gateway {
         groups.into_iter().map(|(_, group)| group).collect()
     }
 
-    /// Fails the requests whose deadline has passed.
-    pub fn expire(&mut self, now: MonoTime) {
+    /// The stage of the oldest write whose caller still waits. `stage_of` locates a submitted one.
+    pub fn oldest_stage(
+        &self,
+        is_abandoned: &dyn Fn(RequestId) -> bool,
+        stage_of: &dyn Fn(RequestName) -> Stage,
+    ) -> Option<Stage> {
+        let is_waiting = |caller: RequestId| !caller.is_reserved() && !is_abandoned(caller);
+        let writes = self.pending_requests.iter().filter(|(_, pending)| pending.proposal.is_some());
+        let awaited_writes = writes.filter(|(name, _)| self.request_of(**name).is_some_and(is_waiting));
+        if let Some((name, _)) = awaited_writes.min_by_key(|(_, pending)| pending.received_at) {
+            return Some(stage_of(*name));
+        }
+        if !self.backlog.iter().any(|queued| is_waiting(queued.caller)) {
+            return None;
+        }
+        // The backlog also waits for the entry that opens its session.
+        let opening =
+            self.pending_requests.iter().find(|(_, pending)| matches!(pending.request, PendingRequest::OpenInternal));
+        Some(opening.map_or(Stage::Admission, |(name, _)| stage_of(*name)))
+    }
+
+    /// Fails the requests whose deadline has passed. `stage_of` locates a submitted write.
+    pub fn expire(&mut self, now: MonoTime, stage_of: &dyn Fn(RequestName) -> Stage) {
         // A command in the backlog has not been submitted, so it is rejected.
         let has_session = self.internal.as_ref().is_some_and(|internal| internal.opened.is_some());
         let rejection = if has_session { ProposeError::Overloaded } else { ProposeError::NotLeader { leader: None } };
@@ -196,7 +219,9 @@ impl Gateway {
             let Some(pending) = self.pending_requests.remove(&name) else { continue };
             let error = match &pending.attempt {
                 Attempt::Failed(error) if !pending.is_in_doubt => error.clone(),
-                Attempt::Failed(_) | Attempt::InFlight { .. } => ProposeError::TimedOut,
+                Attempt::Failed(_) | Attempt::InFlight { .. } => {
+                    ProposeError::TimedOut(pending.proposal.as_ref().map(|_| stage_of(name)))
+                }
             };
             self.finish_request(name, *pending, Err(error));
         }

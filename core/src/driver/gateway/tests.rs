@@ -3,6 +3,7 @@
 use crate::machine::kv::{CommandResult, KeyValue, Operation};
 use crate::machine::session::{Owner, SESSION_IDLE_LIMIT, Sessions};
 use crate::protocol::Outcome;
+use crate::record::Stage;
 use crate::types::WallTime;
 
 use super::*;
@@ -183,7 +184,7 @@ fn resubmitted_command_executes_once() {
     cluster.commit([first.clone(), first].concat());
     assert_eq!(cluster.replaced_value(duplicated).as_deref(), Some("1"));
     cluster.gateway.on_response((last.client, last.number), Err(ProposeError::Overloaded));
-    assert_eq!(cluster.result_of(rejected).unwrap(), Err(ProposeError::TimedOut));
+    assert_eq!(cluster.result_of(rejected).unwrap(), Err(ProposeError::TimedOut(None)));
 }
 
 /// Submits each of `count` commands in its own turn.
@@ -264,7 +265,7 @@ fn retry_replaces_in_flight_attempt() {
     let first = cluster.submit_write(1, request);
     let second = cluster.submit_write(1, request);
     cluster.commit_until_idle();
-    assert_eq!(cluster.result_of(first).unwrap(), Err(ProposeError::TimedOut));
+    assert_eq!(cluster.result_of(first).unwrap(), Err(ProposeError::TimedOut(None)));
     assert_eq!((cluster.replaced_value(second), cluster.index), (None, LogIndex(2)));
 }
 
@@ -315,7 +316,7 @@ fn pending_requests_are_bounded_and_expire() {
     let mut cluster = Cluster::new();
     let requests: Vec<_> = (0..MAX_REQUESTS).map(|value| cluster.submit_write(value, None)).collect();
     assert!(!cluster.gateway.has_capacity(0));
-    cluster.gateway.expire(time_past(DEFAULT_TIMEOUT));
+    cluster.gateway.expire(time_past(DEFAULT_TIMEOUT), &|_| Stage::Quorum);
     assert_eq!((cluster.gateway.len(), cluster.gateway.pending_bytes), (0, 0));
     assert_eq!(
         cluster.result_of(requests[0]).unwrap(),
@@ -364,13 +365,15 @@ fn forwarded_command_is_retried_after_lost_packet() {
 
 #[test]
 fn expired_command_is_rejected_only_if_every_attempt_was() {
-    for (first, expected) in [(NOT_LEADER, NOT_LEADER), (ProposeError::LeadershipLost, ProposeError::TimedOut)] {
+    for (first, expected) in
+        [(NOT_LEADER, NOT_LEADER), (ProposeError::LeadershipLost, ProposeError::TimedOut(Some(Stage::Quorum)))]
+    {
         let (mut cluster, request, proposal) = cluster_with_forwarded_command();
         cluster.gateway.on_response((proposal.client, proposal.number), Err(first));
         cluster.gateway.retry_forwarded(MonoTime(1));
         cluster.respond_all(&Outcome::NotLeader { leader: None });
         assert!(cluster.result_of(request).is_none(), "the gateway keeps trying");
-        cluster.gateway.expire(time_past(DEFAULT_TIMEOUT));
+        cluster.gateway.expire(time_past(DEFAULT_TIMEOUT), &|_| Stage::Quorum);
         assert_eq!(cluster.result_of(request).unwrap(), Err(expected));
         assert_eq!((cluster.gateway.len(), cluster.gateway.pending_bytes), (0, 0));
     }
@@ -383,7 +386,7 @@ fn command_in_doubt_is_not_repeated_in_new_session() {
     cluster.gateway.on_leader_change(MonoTime(1), Some(NodeId(3)));
     cluster.time = cluster.time + SESSION_IDLE_LIMIT;
     cluster.commit_until_idle();
-    assert_eq!(cluster.result_of(request).unwrap(), Err(ProposeError::TimedOut));
+    assert_eq!(cluster.result_of(request).unwrap(), Err(ProposeError::TimedOut(None)));
 }
 
 /// The host frees its record of a request only when the response arrives.
@@ -392,7 +395,7 @@ fn abandoned_command_is_answered_but_not_proposed() {
     let (mut cluster, _) = cluster_with_submitted_turns(0);
     let request = cluster.submit_write(1, None);
     assert_eq!(cluster.gateway.take_proposals(MonoTime(0), &|id| id == request), []);
-    assert_eq!(cluster.result_of(request), Some(Err(ProposeError::TimedOut)));
+    assert_eq!(cluster.result_of(request), Some(Err(ProposeError::TimedOut(None))));
 }
 
 /// Other nodes may not sign for an internal client ID.

@@ -131,6 +131,7 @@ fn is_own_record(record: &Record, tab: NodeId) -> bool {
             | Body::Reporting(_)
             | Body::Symptom(_)
             | Body::PastSymptoms(_)
+            | Body::RequestTimed(_)
             | Body::LinksCut { .. }
             | Body::Decided { .. }
             | Body::Violated { .. }

@@ -206,7 +206,7 @@ impl KvService {
         // An older snapshot may have to complete first.
         let snapshot_timeout = self.timeout().saturating_mul(2);
         let result = tokio::time::timeout(snapshot_timeout, self.administrator().snapshot()).await;
-        let observation = result.map_err(|_| ProposeError::TimedOut)??;
+        let observation = result.map_err(|_| ProposeError::TimedOut(None))??;
         Ok(body::json(&SnapshotResponse { index: observation.snapshot_index.0, bytes: observation.snapshot_bytes }))
     }
 
@@ -216,12 +216,12 @@ impl KvService {
         let permit = self.backups.clone().try_acquire_owned().map_err(busy)?;
         if self.context.config.cluster.protocol.is_byzantine() {
             let file = tokio::time::timeout(BACKUP_TIMEOUT, self.signed_backup()).await;
-            let file = file.map_err(|_| ProposeError::TimedOut)??;
+            let file = file.map_err(|_| ProposeError::TimedOut(None))??;
             return Ok(body::full(body::BYTES, body::guarded(file, permit)));
         }
 
         let snapshot = tokio::time::timeout(BACKUP_TIMEOUT, self.context.node.backup());
-        let snapshot = snapshot.await.map_err(|_| ProposeError::TimedOut)??;
+        let snapshot = snapshot.await.map_err(|_| ProposeError::TimedOut(None))??;
         let protocol = self.context.config.cluster.protocol;
         let encode = move || body::guarded(quorumscope_node::setup::backup::encode(protocol, &snapshot), permit);
         let bytes = tokio::task::spawn_blocking(encode).await.map_err(|_| Problem::stopped())?;

@@ -86,8 +86,8 @@ impl Backend for KvService {
         let one_off_write =
             request.and_then(|request| one_off::resolve(self.config.cluster.id, &capability.subject, request));
         let response = match one_off_write {
-            Some(write) => self.with_timeout(node.update_one_off(update, write)).await??,
-            None => self.with_timeout(node.update(update, scope_to_owner(capability, request)?)).await??,
+            Some(write) => node.limit_write(self.timeout(), node.update_one_off(update, write)).await?,
+            None => node.limit_write(self.timeout(), node.update(update, scope_to_owner(capability, request)?)).await?,
         };
         Ok(UpdateOutcome {
             served_at: ServedAt::Log(response.index, response.term),

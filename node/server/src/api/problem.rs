@@ -179,7 +179,7 @@ impl From<ProposeError> for Problem {
             }
             // The storage error contains local file paths, so it is only logged.
             ProposeError::Storage(_) => return ProposeError::Stopped.into(),
-            ProposeError::LeadershipLost | ProposeError::TimedOut | ProposeError::Stopped => {
+            ProposeError::LeadershipLost | ProposeError::TimedOut(_) | ProposeError::Stopped => {
                 (StatusCode::GATEWAY_TIMEOUT, "unknown-outcome")
             }
         };

@@ -134,7 +134,7 @@ async fn leaderless_node_rejects_and_paused_node_times_out() {
     assert!(node.set_paused(true).await);
 
     let error = node.propose(set_proposal(2, "1"), Duration::from_millis(20)).await.expect_err("the node is paused");
-    assert_eq!(error, ProposeError::TimedOut);
+    assert_eq!(error, ProposeError::TimedOut(None));
     assert!(!error.is_rejection(), "the command may still commit");
 }
 

@@ -163,7 +163,7 @@ impl Connection {
             *is_version_active || is_cancelled(agreement) || is_waiting_for_others
         };
         if self.wait_until(deadline, is_decided).await != Ok(true) {
-            let cause = self.replica.stop_reason().map_or(UnknownOutcome::TimedOut, UnknownOutcome::Stopped);
+            let cause = self.replica.stop_reason().map_or(UnknownOutcome::TimedOut(None), UnknownOutcome::Stopped);
             return Err(RequestError::OutcomeUnknown(cause));
         }
 
@@ -198,7 +198,7 @@ impl Connection {
         self.verification.send_if_modified(|verification| verification.request_confirmation(index));
         let is_confirmed = |verification: &Verification| verification.agreement.is_confirmed(Scope::Outputs, index);
         if self.wait_until(deadline, is_confirmed).await != Ok(true) {
-            return Err(self.replica.stop_reason().map_or(UnknownOutcome::TimedOut, UnknownOutcome::Stopped));
+            return Err(self.replica.stop_reason().map_or(UnknownOutcome::TimedOut(None), UnknownOutcome::Stopped));
         }
         self.verification.send_if_modified(|verification| {
             verification.confirmed_shapes.extend(shapes);

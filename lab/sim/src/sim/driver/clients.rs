@@ -180,7 +180,7 @@ impl Drivers {
             node.checks.on_committed(host::monotonic_time(world, index), call);
         }
         let cause = node.cause;
-        let result = if world.is_byzantine(index) { Err(ProposeError::TimedOut) } else { result };
+        let result = if world.is_byzantine(index) { Err(ProposeError::TimedOut(None)) } else { result };
         self.schedule(world, world.now + RESPONSE_LATENCY, DriverEvent::Return { call, result, cause });
     }
 

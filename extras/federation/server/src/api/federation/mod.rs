@@ -155,7 +155,7 @@ impl FederationService {
     async fn with_timeout<T, E>(&self, response: impl Future<Output = Result<T, E>>) -> Result<T, Problem> {
         match tokio::time::timeout(self.timeout(), response).await {
             Ok(Ok(value)) => Ok(value),
-            Ok(Err(_)) | Err(_) => Err(ProposeError::TimedOut.into()),
+            Ok(Err(_)) | Err(_) => Err(ProposeError::TimedOut(None).into()),
         }
     }
 
@@ -163,7 +163,7 @@ impl FederationService {
     async fn submit(&self, group: GroupId, command: Option<Bytes>) -> Result<Bytes, Problem> {
         self.require_voter().await?;
         let response = tokio::time::timeout(self.timeout(), self.handle.submit(group, command)).await;
-        match response.unwrap_or(Err(ProposeError::TimedOut)) {
+        match response.unwrap_or(Err(ProposeError::TimedOut(None))) {
             Ok(result) => Ok(result),
             Err(ProposeError::TooLarge { limit, .. }) => Err(Problem::too_large("this command", limit as usize)),
             Err(error) => Err(error.into()),

@@ -32,7 +32,7 @@ impl FederationService {
         self.commit(&Command::Upgrade(agent_id, agent.epoch, program)).await?;
 
         let wait_result = tokio::time::timeout(self.timeout(), self.wait_for_new_epoch(agent_id)).await;
-        let Ok(info) = wait_result else { return Err(ProposeError::TimedOut.into()) };
+        let Ok(info) = wait_result else { return Err(ProposeError::TimedOut(None).into()) };
         Ok(body::json(&self.json_with_region_names(info?)))
     }
 

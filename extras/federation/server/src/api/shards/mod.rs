@@ -254,7 +254,7 @@ impl From<RequestError> for Problem {
             }
             RequestError::Stopped => Self::stopped(),
             RequestError::ReadTimedOut => Self::read_timed_out(),
-            RequestError::Unknown => ProposeError::TimedOut.into(),
+            RequestError::Unknown => ProposeError::TimedOut(None).into(),
         }
     }
 }
