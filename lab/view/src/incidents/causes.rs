@@ -229,13 +229,17 @@ fn explain_silence(group: &[&Symptom], symptoms: &[Symptom], names: &Names) -> E
     let mut own = symptoms.iter().filter(|symptom| symptom.node == peer && Period::of(symptom).touches(period));
     let begins_it = |symptom: &Symptom| symptom.unix_us.abs_diff(period.start) <= 2 * TOLERANCE_US;
     let covers_it = |symptom: &Symptom| begins_it(symptom) && symptom.duration.0 >= period.duration().0 / 2;
+    // The peer may have missed a third node just before it stopped. That does not show that it ran.
+    let has_run_on = |symptom: &Symptom| symptom.end_unix_us() >= period.start.midpoint(period.end);
     let mut is_graceful = false;
     let restart = loop {
         let Some(symptom) = own.next() else { break None };
         match symptom.kind {
             SymptomKind::Paused | SymptomKind::Blocked if covers_it(symptom) => return Explanation::Known,
             SymptomKind::Halted { .. } if begins_it(symptom) => return Explanation::Known,
-            SymptomKind::Silence { .. } if covers_it(symptom) && !is_graceful => return Explanation::None,
+            SymptomKind::Silence { .. } if covers_it(symptom) && has_run_on(symptom) && !is_graceful => {
+                return Explanation::None;
+            }
             SymptomKind::ShutDown if begins_it(symptom) => is_graceful = true,
             SymptomKind::Started if symptom.unix_us > period.start => break Some(symptom.unix_us),
             _ => {}

@@ -59,6 +59,18 @@ fn healthy_cluster_has_no_incident() {
 }
 
 #[test]
+fn nodes_that_stop_one_after_another_are_not_cut_off() {
+    let first = [(1, 60_000, 0, SymptomKind::ShutDown), (2, 60_000, 1_900, silence(1)), (3, 60_000, 4_000, silence(1))];
+    for (own, cause) in [
+        ((2, 62_000, 0, SymptomKind::ShutDown), "n2 was shut down"),
+        ((2, 63_500, 0, SymptomKind::Started), "n2 was down for 1.5 s"),
+    ] {
+        let rows = [&first[..], &[own, (3, 62_000, 1_600, silence(2))]].concat();
+        assert_eq!(texts(&rows), ["n1 was shut down", cause]);
+    }
+}
+
+#[test]
 fn silent_leader_is_explained_by_its_own_symptoms() {
     let late_news = (1, 68_300, 0, new_leader(1, 3));
     for (own, cause) in [
