@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use quorumscope_core::machine::kv::Operation;
 use quorumscope_core::record::Record;
-use quorumscope_core::record::{Body, Command, Names, NodeState, Roster};
+use quorumscope_core::record::{Body, Command, Names, NodeState, Roster, Symptom, SymptomKind};
 use quorumscope_core::types::NodeId;
 use quorumscope_core::types::Time;
 use quorumscope_lab::scenario::Scenario;
@@ -677,6 +677,26 @@ fn segmented_stream(protocol: &str, segment_count: u64) -> Vec<Vec<Record>> {
 fn stream(model: &mut Model, records: Vec<Record>, sizes: DeliverySizes) {
     let known_until = records.last().unwrap().at;
     model.update(Action::Response(Response::Streamed { records: records.into(), known_until, sizes }));
+}
+
+#[test]
+fn pause_is_drawn_in_the_past_once_the_node_has_reported_it() {
+    let mut records = segmented_stream("raft", 1).remove(0);
+    let (node, duration) = (NodeId(2), TimeDelta::from_secs(1));
+    let symptom = Symptom { node, unix_us: 1_000_000, duration, is_ongoing: false, kind: SymptomKind::Paused };
+    let mut report =
+        Record { node: Some(node), body: Body::Symptom(symptom.into()), ..records.last().unwrap().clone() };
+    report.id.sequence += 1;
+    let known_until = report.at;
+    records.push(report);
+
+    let mut cursor = crate::model::cursor::Cursor::default();
+    cursor.push(records, known_until);
+    for (millis, expected) in [(900, Liveness::Up), (1_500, Liveness::Paused), (2_100, Liveness::Up)] {
+        cursor.seek(Micros::from_millis(millis.into()), Micros::ZERO);
+        assert_eq!(cursor.view.nodes.get(&node).unwrap().liveness, expected, "{millis} ms");
+        assert_eq!(cursor.view.nodes.get(&NodeId(1)).unwrap().liveness, Liveness::Up);
+    }
 }
 
 /// The episodes up to `seconds`.

@@ -7,11 +7,11 @@ use core::ops::Range;
 use std::sync::Arc;
 
 use quorumscope_core::entry::EntryKind;
-use quorumscope_core::record::{Body, Names, Record, Segments, SymptomLog};
+use quorumscope_core::record::{Body, Names, Record, Segments, SymptomKind, SymptomLog};
 use quorumscope_core::types::{LogIndex, NodeId, Term, Time};
 use quorumscope_figure::pacing::StepCache;
 use quorumscope_lab::protocols::ProtocolName;
-use quorumscope_lab::state::MessageView;
+use quorumscope_lab::state::{Liveness, MessageView};
 use quorumscope_view::View;
 use quorumscope_view::captions::{Caption, Conditions, Episode, Narrator};
 use quorumscope_view::causes::committed::{CommitSupport, commit_support};
@@ -534,6 +534,7 @@ impl Cursor {
         self.position = position;
         let mut view = self.timeline.view_at(position).clone();
         self.fill_arrivals(&mut view);
+        self.mark_pauses(&mut view);
         view.failures = crate::cluster_ring::failures::model::recent_rejections(&self.timeline, position, &view);
         self.view = Shared::new(view);
         self.recent = Shared::new(self.recent_events(linger, &|_| true));
@@ -557,6 +558,21 @@ impl Cursor {
             {
                 message.arrives = Some(record.at);
                 unknown_count -= 1;
+            }
+        }
+    }
+
+    /// Marks the nodes that did not run at the displayed time. A real node can only report that afterwards.
+    fn mark_pauses(&self, view: &mut View) {
+        let Some(start_unix_us) = view.start_unix_us else { return };
+        let unix_us = start_unix_us.saturating_add(to_record_time(self.time).0);
+        for symptom in self.symptoms.list() {
+            if matches!(symptom.kind, SymptomKind::Paused)
+                && (symptom.unix_us..symptom.end_unix_us()).contains(&unix_us)
+                && let Some(node) = view.nodes.get_mut(&symptom.node)
+                && matches!(node.liveness, Liveness::Up | Liveness::Unknown)
+            {
+                node.liveness = Liveness::Paused;
             }
         }
     }
