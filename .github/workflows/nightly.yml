@@ -23,7 +23,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v7
         with:
-          node-version: 22
+          node-version: 26
       - run: QUORUMSCOPE_SEEDS=all ./test all extras nightly
       - name: Explore new seeds
         if: ${{ !cancelled() }}
@@ -44,7 +44,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v7
         with:
-          node-version: 22
+          node-version: 26
       - run: cargo xtask validate-traces
       - name: Validate new seeds
         if: ${{ !cancelled() }}

@@ -21,7 +21,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v7
         with:
-          node-version: 22
+          node-version: 26
       - run: rustup toolchain install --no-self-update
       - run: cargo xtask dist
       - name: Check that the tag names this version

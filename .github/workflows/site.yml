@@ -22,7 +22,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v7
         with:
-          node-version: 22
+          node-version: 26
       - run: rustup toolchain install --no-self-update
       - run: cargo xtask docs
       - uses: actions/upload-pages-artifact@v5

@@ -1,5 +1,5 @@
 # An example image. It has not been built or run. Its build context is the root of the repository.
-FROM rust:1.95-bookworm AS build
+FROM rust:1.100-bookworm AS build
 WORKDIR /source
 COPY . .
 RUN cargo build --release --locked -p quorumscope --features extras

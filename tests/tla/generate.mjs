@@ -31,7 +31,7 @@ export function generateScenario(seed) {
   const add = (atMs, action) => steps.push(`{ at = "${atMs}ms", ${action} }`);
 
   // One fault follows another. `foremost` is the leader if there is one.
-  for (let start = random(300, 500); start < DURATION_MS - 700; ) {
+  for (let start = random(300, 500); start < DURATION_MS - 700;) {
     const end = start + random(150, 600);
     const victim = pick(["foremost", pick(nodes)]);
     const fault = pick(["crash", "crash on a slow disk", "partition", "partition", "slow disk"]);

@@ -21,12 +21,12 @@ pub const MINIMAL_LIBRARY: [&str; 3] = ["-p", "quorumscope-node", "--no-default-
 /// The most versions of these crates that the minimal library may build. docs/explanation/decisions/dependencies.md
 /// gives the reasons for the duplicates.
 const LIBRARY_VERSION_LIMITS: [(&str, usize); 6] = [
-    ("curve25519-dalek", 2),
+    ("curve25519-dalek", 1),
     ("getrandom", 2),
     ("prometheus-client", 0),
-    ("rand_core", 3),
+    ("rand_core", 2),
     ("rustls-native-certs", 0),
-    ("sha2", 2),
+    ("sha2", 1),
 ];
 
 /// Fails if a default member depends on an extra, if the minimal library has grown, or if a dependency of [`PACKAGE`] has

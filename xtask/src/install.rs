@@ -33,7 +33,7 @@ impl Install {
         }
         paths::run(&mut install)?;
         if !page::has_node() {
-            eprintln!("note: built without figures and documentation, which need Node 20 or newer with npm");
+            eprintln!("note: built without figures and documentation, which need Node 26 or newer with npm");
         }
         Ok(())
     }

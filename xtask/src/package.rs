@@ -32,7 +32,7 @@ pub fn compile() -> Result<PathBuf> {
 
 /// Builds the package.
 pub fn build() -> Result<()> {
-    ensure!(page::has_node(), "the package needs Node 20 or newer with npm");
+    ensure!(page::has_node(), "the package needs Node 26 or newer with npm");
     let modules = page::compile(page::Build::Release)?;
     let module = compile()?;
 

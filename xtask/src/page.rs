@@ -100,7 +100,7 @@ pub fn build_into(build: Build, out: &Path) -> Result<()> {
     }
     match (has_node(), build) {
         (false, _) => {
-            eprintln!("note: without Node 20 and npm, the page has no compression, figures, CodeMirror or highlighting")
+            eprintln!("note: without Node 26 and npm, the page has no compression, figures, CodeMirror or highlighting")
         }
         (true, Build::Dev) => {
             bundle_editor(&staging)?;
@@ -182,9 +182,9 @@ fn copy_static(to: &Path, is_wanted: fn(&Path) -> bool) -> Result<()> {
     Ok(())
 }
 
-/// Whether Node 20 or newer and npm are installed.
+/// Whether Node 26 or newer and npm are installed.
 pub fn has_node() -> bool {
-    let check = "process.exit(parseInt(process.versions.node) >= 20 ? 0 : 1)";
+    let check = "process.exit(parseInt(process.versions.node) >= 26 ? 0 : 1)";
     tools::is_in_path("npm") && paths::output(Command::new("node").args(["--eval", check])).is_ok()
 }
 

@@ -15,7 +15,7 @@ pub fn build_with_binary(out: &Path) -> Result<()> {
 }
 
 fn build_into(out: &Path, binary: &Path) -> Result<()> {
-    ensure!(page::has_node(), "the documentation site needs Node 20 or newer with npm");
+    ensure!(page::has_node(), "the documentation site needs Node 26 or newer with npm");
     tools::install_npm_packages_in("docs/site")?;
     // `docs/site/handlers.js` reads this directory.
     let handlers_dir = paths::root().join("target/handlers");

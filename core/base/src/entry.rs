@@ -44,7 +44,7 @@ pub enum DurabilityClass {
 }
 
 /// Opaque range tags, by which edge nodes subscribe to parts of the state.
-pub type Tags = SmallVec<[u64; 1]>;
+pub type Tags = SmallVec<u64, 1>;
 
 /// One entry of the log.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -99,7 +99,7 @@ impl Entry {
 
 impl From<EntryRef<'_>> for Entry {
     fn from(EntryRef { index, term, kind, log_time, client, number, class, tags, payload }: EntryRef<'_>) -> Self {
-        let tags = Tags::from_slice(tags);
+        let tags = Tags::from(tags);
         let payload = Bytes::copy_from_slice(payload);
         Self { index, term, kind, log_time, client, number, class, tags, payload }
     }

@@ -45,7 +45,7 @@ pub struct Majority {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct VoterSet {
-    voters: SmallVec<[NodeId; INLINE_VOTERS]>,
+    voters: SmallVec<NodeId, INLINE_VOTERS>,
     needed: u32,
 }
 
@@ -143,7 +143,7 @@ pub fn one_honest(voters: u32) -> u32 {
 /// Byzantine quorums over a fixed set of voters.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ByzantineQuorum {
-    voters: SmallVec<[NodeId; INLINE_VOTERS]>,
+    voters: SmallVec<NodeId, INLINE_VOTERS>,
     needed: u32,
 }
 
@@ -152,7 +152,7 @@ impl ByzantineQuorum {
     /// and used only by the laboratory.
     #[must_use]
     pub fn new(voters: &[NodeId], is_weakened: bool) -> Self {
-        let mut sorted: SmallVec<[NodeId; INLINE_VOTERS]> = voters.into();
+        let mut sorted: SmallVec<NodeId, INLINE_VOTERS> = voters.into();
         small_sort::sort(&mut sorted, |a, b| a < b);
         let size = byzantine_quorum(voter_count(&sorted));
         let needed = if is_weakened { one_vote_short(size) } else { size };
@@ -209,7 +209,7 @@ impl ByzantineQuorum {
 
     /// Counts the distinct voters in `nodes`.
     pub fn count_distinct_voters(&self, nodes: impl Iterator<Item = NodeId>) -> u32 {
-        let mut is_present: SmallVec<[bool; INLINE_VOTERS]> = SmallVec::from_elem(false, self.voters.len());
+        let mut is_present: SmallVec<bool, INLINE_VOTERS> = smallvec::from_elem(false, self.voters.len());
         for position in nodes.filter_map(|node| self.voters.binary_search(&node).ok()) {
             is_present[position] = true;
         }

@@ -29,7 +29,8 @@ macro_rules! integer_newtype {
 
 integer_newtype!(
     /// A node id, written `n1`, `n2`, … In record ids, 0 denotes the simulator.
-    NodeId(u32), "n"
+    NodeId(u32),
+    "n"
 );
 /// A client, written `c1`, `c2`, …; 0 means no client (no-ops and configurations). Ids from [`ClientId::NODES`] on are
 /// nodes and are written as nodes. The id just below is the operator.
@@ -58,7 +59,8 @@ impl fmt::Display for ClientId {
 
 integer_newtype!(
     /// A client's request number. It starts at 1 and increases by one per request (thesis §6.3).
-    RequestNumber(u64), "#"
+    RequestNumber(u64),
+    "#"
 );
 /// A Raft term (Raft paper §5.1), or the view of another protocol. It is 0 before the first election. If a cluster
 /// moves to a new protocol instance, the new instance has higher terms: see [`Term::in_instance`].
@@ -87,33 +89,40 @@ const MAX_INSTANCE: u64 = MAX_SAFE_INTEGER >> TERM_BITS;
 
 integer_newtype!(
     /// A position in the log. The first entry has index 1, and 0 precedes all entries.
-    LogIndex(u64), ""
+    LogIndex(u64),
+    ""
 );
 integer_newtype!(
     /// A PBFT sequence number: the position of a batch in the total order, starting at 1 (PBFT §4.2).
-    Sequence(u64), "s"
+    Sequence(u64),
+    "s"
 );
 integer_newtype!(
     /// The number of times that a node has started from its store. Write IDs from older incarnations are ignored.
-    Incarnation(u32), "i"
+    Incarnation(u32),
+    "i"
 );
 integer_newtype!(
     /// A duration in microseconds.
-    TimeDelta(u64), ""
+    TimeDelta(u64),
+    ""
 );
 integer_newtype!(
     /// Global time, in microseconds since the start of a run. Used by the simulator and in records, never by protocols.
-    Time(u64), ""
+    Time(u64),
+    ""
 );
 integer_newtype!(
     /// A reading of a node's monotonic clock, in microseconds. The clock includes suspended time and drives all
     /// deadlines.
-    MonoTime(u64), ""
+    MonoTime(u64),
+    ""
 );
 integer_newtype!(
     /// A reading of a node's wall clock, in microseconds. The clock may jump in either direction and is used only for
     /// log time.
-    WallTime(u64), ""
+    WallTime(u64),
+    ""
 );
 
 impl Term {

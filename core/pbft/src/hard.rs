@@ -29,7 +29,7 @@ pub struct HardSlot {
     /// The last log index after this batch, or `None` if the batch has not been executed.
     pub last: Option<LogIndex>,
     /// The bodies of the accepted, prepared and committed values, as far as the replica has received them.
-    pub values: SmallVec<[Arc<Value>; 1]>,
+    pub values: SmallVec<Arc<Value>, 1>,
 }
 
 impl HardSlot {

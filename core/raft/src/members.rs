@@ -294,7 +294,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
     }
 
     /// A new leader's initial progress for each node that it replicates to.
-    pub(crate) fn initial_progress(&self, next: LogIndex) -> smallvec::SmallVec<[Progress; 4]> {
+    pub(crate) fn initial_progress(&self, next: LogIndex) -> smallvec::SmallVec<Progress, 4> {
         let others = self.members.replication_targets().filter(|(node, _)| *node != self.id);
         let edge = |node| self.members.edge(node).cloned().map(Arc::new);
         let fresh = |(node, feed)| {

@@ -99,7 +99,7 @@ pub(crate) enum Role {
 #[derive(Clone, Debug)]
 pub(crate) struct Leader {
     /// `nextIndex[]` and `matchIndex[]`. Followers come first, sorted by node ID.
-    pub(crate) progress: SmallVec<[Progress; 4]>,
+    pub(crate) progress: SmallVec<Progress, 4>,
     /// Clients that wait for an entry to be applied, in log order.
     pub(crate) waiting: VecDeque<PendingProposal>,
     pub(crate) extensions: LeaderExtensions,
@@ -133,7 +133,7 @@ pub(crate) struct PendingProposal {
 
 /// The replies that a candidate has received, at most one per voter.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Votes(SmallVec<[(NodeId, bool); 8]>);
+pub(crate) struct Votes(SmallVec<(NodeId, bool), 8>);
 
 impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
     /// Starts a node as a follower (§5.2). Only the persistent state survives a restart: `commitIndex` and

@@ -110,7 +110,7 @@ async function inBrowser({ context, site }, html, script = "") {
 function script({ code, language }, fixtures) {
   if (code.includes("quorumscope/element"))
     return inBrowser(fixtures, "", code.replace("quorumscope/element", "/element.js"));
-  const input = tool("esbuild").transformSync(code, { loader: "ts", target: "node20" }).code;
+  const input = tool("esbuild").transformSync(code, { loader: "ts", target: "node26" }).code;
   execFileSync(process.execPath, [`--input-type=${language === "cjs" ? "commonjs" : "module"}`], { cwd, input });
 }
 

@@ -156,7 +156,7 @@ async function measureHistory(page, write) {
   const samples = [];
   let written = 0;
   let previous = 0;
-  for (let evictions = 0; evictions < 3; ) {
+  for (let evictions = 0; evictions < 3;) {
     const loading = load(() => write(leader), 2);
     const text = await page.getByTestId("history").textContent();
     const [, count, unit] = /(\d+) (s|min)\D*$/.exec(text);

@@ -118,7 +118,6 @@ impl OpenedNode {
 /// Opens a formatted data directory. If the Raft log is corrupt or has lost entries, waits until it has been repaired from a peer.
 ///
 /// The future is boxed so that the five event loops are compiled in this crate, not in each caller.
-#[must_use]
 pub fn open(config: &ReplicaConfig) -> BoxFuture<'_, Result<OpenedNode, NodeError>> {
     open_on(None, config)
 }

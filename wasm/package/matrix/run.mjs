@@ -93,7 +93,7 @@ const unknown = names.find((name) => !Object.hasOwn(ROWS, name));
 if (unknown) reject(`there is no row "${unknown}"; the rows are ${Object.keys(ROWS).join(", ")}`);
 if (!existsSync(PACKAGE)) reject("build the package first: cargo xtask package");
 
-await install("node24");
+await install("node26");
 const browser = await launch();
 for (const name of names) {
   const began = performance.now();

@@ -16,14 +16,14 @@ async function addCases({ write, run }) {
   return printed;
 }
 
-function runtime(command, { using = true, flags = "" } = {}) {
+function runtime(command, { flags = "" } = {}) {
   async function check(project) {
     const expected = await addCases(project);
     assert.equal(await project.run(`${command} print.mjs`), expected);
     project.write({ "common.cjs": example("cjs"), "using.mjs": example("ts") });
     assert.match(await project.run(`${command} ${flags} common.cjs`), /^[0-9a-f]{16}$/);
-    if (using) await project.run(`${command} using.mjs`);
-    return ["package tests", "CommonJS", ...(using ? ["`using`"] : [])];
+    await project.run(`${command} using.mjs`);
+    return ["package tests", "CommonJS", "`using`"];
   }
   return { check, version: `${command.split(" ")[0]} --version` };
 }
@@ -143,8 +143,7 @@ export const RUNTIMES = {
         'import { svelte } from "@sveltejs/vite-plugin-svelte"; export default { plugins: [svelte()] };',
     },
   ),
-  node20: runtime("node", { using: false }),
-  node24: runtime("node"),
+  node26: runtime("node"),
   deno: runtime("deno run", { flags: "--allow-read" }),
   bun: runtime("bun"),
   workerd: { check: workerd, version: "workerd --version" },

@@ -11,8 +11,7 @@ export { root };
 const REACT = ["react@19.3.1", "react-dom@19.3.1"];
 
 export const TOOLS = {
-  node20: { npm: ["node@20.20.2"] },
-  node24: { npm: ["node@24.21.0"] },
+  node26: { npm: ["node@26.15.1"] },
   deno: { npm: ["deno@2.9.6"] },
   bun: { npm: ["bun@1.5.0"] },
   workerd: { npm: ["wrangler@4.173.1"] },
@@ -57,9 +56,9 @@ const QUIET = {
 
 const folderOf = (name) => join(root, "target/embed-matrix/tools", name);
 
-/** Returns an environment with a tool set, Node 24 and our executable on PATH. */
+/** Returns an environment with a tool set, Node 26 and our executable on PATH. */
 function environment(tools) {
-  const folders = [tools, "node24"].map(folderOf);
+  const folders = [tools, "node26"].map(folderOf);
   const path = folders.flatMap((folder) => [join(folder, "bin"), join(folder, "node_modules/.bin")]);
   return { ...process.env, ...QUIET, PATH: [...path, dirname(binary), process.env.PATH].join(delimiter) };
 }

@@ -177,7 +177,7 @@ impl Run {
     async fn build_in_background(&self, has_server: bool) -> Result<ExitCode> {
         let has_pages = self.perform(Stage::Pages).await;
         if !self.has_node {
-            self.status.skip(Stage::Docs, "the documentation and the figures need Node 20 or newer with npm");
+            self.status.skip(Stage::Docs, "the documentation and the figures need Node 26 or newer with npm");
         } else if !has_server {
             self.status.skip(Stage::Docs, "it needs the native server");
         } else {

@@ -58,7 +58,7 @@ fn request_bytes(proposal: &Proposal) -> u64 {
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(from = "BundleWire", into = "BundleWire")]
 pub struct Bundle {
-    proposals: SmallVec<[Proposal; 1]>,
+    proposals: SmallVec<Proposal, 1>,
     signature: Signature,
     hash: Hash256,
 }
@@ -66,7 +66,7 @@ pub struct Bundle {
 /// The wire form of a bundle. The receiver recomputes the hash.
 #[derive(Clone, Serialize, Deserialize)]
 struct BundleWire {
-    proposals: SmallVec<[Proposal; 1]>,
+    proposals: SmallVec<Proposal, 1>,
     signature: Signature,
 }
 
@@ -109,7 +109,7 @@ fn bundle_statement(cluster: u64, hash: &Hash256) -> Statement {
 impl Bundle {
     /// Creates a bundle and signs it with the client's key.
     #[must_use]
-    pub fn signed(cluster: u64, proposals: SmallVec<[Proposal; 1]>, client: &dyn Signer) -> Self {
+    pub fn signed(cluster: u64, proposals: SmallVec<Proposal, 1>, client: &dyn Signer) -> Self {
         let hash = hash_proposals(&proposals);
         let signature = client.sign(&bundle_statement(cluster, &hash));
         Self { proposals, signature, hash }

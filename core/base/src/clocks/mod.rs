@@ -55,7 +55,7 @@ const CONTRADICTION_TIMEOUT: TimeDelta = TimeDelta(MAX_READING_AGE.0 + PING_INTE
 const REVIEW_INTERVAL: TimeDelta = TimeDelta::from_millis(100);
 
 /// One time for each voter.
-type VoterTimes = smallvec::SmallVec<[WallTime; 8]>;
+type VoterTimes = smallvec::SmallVec<WallTime, 8>;
 
 /// The clock readings that a node sends to its peers.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -52,17 +52,17 @@ pub struct Domain {
 
 /// The canonical bytes of one statement.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Statement(SmallVec<[u8; 160]>); // fits four numbers and two hashes inline
+pub struct Statement(SmallVec<u8, 160>); // fits four numbers and two hashes inline
 
 impl Statement {
     /// Starts a statement without fields. Each protocol numbers its kinds and defines their fields.
     #[must_use]
     pub fn new(domain: &Domain, kind: u8) -> Self {
-        let mut bytes = SmallVec::from_slice(PREFIX);
+        let mut bytes = SmallVec::from(PREFIX);
         for number in [domain.cluster, domain.configuration, domain.instance] {
-            bytes.extend_from_slice(&number.to_le_bytes());
+            bytes.extend(&number.to_le_bytes());
         }
-        bytes.extend_from_slice(&[domain.family as u8, kind]);
+        bytes.extend(&[domain.family as u8, kind]);
         Self(bytes)
     }
 
@@ -70,7 +70,7 @@ impl Statement {
     #[must_use]
     pub fn number(mut self, number: u64) -> Self {
         self.0.push(NUMBER_TAG);
-        self.0.extend_from_slice(&number.to_le_bytes());
+        self.0.extend(&number.to_le_bytes());
         self
     }
 
@@ -78,7 +78,7 @@ impl Statement {
     #[must_use]
     pub fn hash(mut self, hash: &Hash256) -> Self {
         self.0.push(HASH_TAG);
-        self.0.extend_from_slice(&hash.0);
+        self.0.extend(&hash.0);
         self
     }
 

@@ -18,7 +18,7 @@ use super::{Entry, EntryRef, EntryRun};
 /// Collecting [`Entry`] values packs them into runs, as does deserializing. Collecting `Arc<Entry>` values copies
 /// nothing.
 #[derive(Clone, Default)]
-pub struct Entries(SmallVec<[EntryRun; 1]>);
+pub struct Entries(SmallVec<EntryRun, 1>);
 
 impl Entries {
     /// Creates an empty list.
@@ -97,7 +97,7 @@ impl Entries {
 
     /// Removes the first `count` entries, or all if there are fewer.
     pub fn skip(&mut self, mut count: usize) {
-        self.0.retain(|run| {
+        self.0.retain_mut(|run| {
             let length = run.count();
             if count >= length {
                 count -= length;
@@ -127,7 +127,7 @@ impl Entries {
 impl From<EntryRun> for Entries {
     #[inline]
     fn from(run: EntryRun) -> Self {
-        Self(SmallVec::from_buf([run]))
+        Self(SmallVec::inline([run]))
     }
 }
 

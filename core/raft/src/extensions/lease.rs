@@ -48,7 +48,7 @@ pub(crate) struct HeartbeatRounds {
     /// The send times of the latest rounds, newest first.
     send_times: VecDeque<MonoTime>,
     /// Peers that have replied in this term, sorted by node ID.
-    contacts: SmallVec<[Contact; 8]>,
+    contacts: SmallVec<Contact, 8>,
     lease_given_up: bool,
 }
 

@@ -37,16 +37,19 @@ numeric_newtype!(
 );
 numeric_newtype!(
     /// The sequence number of a record in an agent's history. Starts at 1.
-    Seq(u64), "record "
+    Seq(u64),
+    "record "
 );
 numeric_newtype!(
     /// A failure domain: a set of nodes that may fail together.
-    Zone(u32), "z"
+    Zone(u32),
+    "z"
 );
 
 numeric_newtype!(
     /// A scheduler version. The behaviour of a given version never changes.
-    Version(u32), "version "
+    Version(u32),
+    "version "
 );
 
 impl Version {

@@ -186,7 +186,7 @@ impl Oracle {
         terms.extend(committed_terms(&self.decided, terms.len()..base));
         let start = vec_index(from).min(terms.len()).max(base);
         terms.truncate(start);
-        let mut copies = SmallVec::<[_; 1]>::new();
+        let mut copies = SmallVec::<_, 1>::new();
         for entry in image.log.iter().skip(start - base) {
             terms.push(entry.term);
             let unsynced_count = voter.unsynced.len();

@@ -38,7 +38,7 @@ impl<P: SimProtocol> World<P> {
         let log = protocol.log();
         let is_leader = role == Role::Leader;
         let state = AfterStep { at: self.now, node: node.id, is_leader, term, log, members: protocol.members() };
-        let append: SmallVec<[_; 4]> = write.append.shared().collect();
+        let append: SmallVec<_, 4> = write.append.shared().collect();
         self.checks.on_log_changed(&state, write.truncate, &append);
     }
 

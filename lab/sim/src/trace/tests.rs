@@ -48,7 +48,7 @@ fn sample_entry() -> Arc<Entry> {
         client: ClientId(1),
         number: RequestNumber(2),
         class: DurabilityClass::Relaxed,
-        tags: Tags::from_slice(&[1, LARGE_NUMBER]),
+        tags: Tags::from([1, LARGE_NUMBER]),
         payload: Bytes::from_static(&[0, 1, 254, 255]),
     })
 }

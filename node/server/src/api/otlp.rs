@@ -4,7 +4,6 @@
 //! that exceed one batch, so a dead collector costs one connection attempt per backoff period. TLS to the collector is
 //! not supported.
 
-use std::convert::Infallible;
 use std::hash::{BuildHasher as _, RandomState};
 use std::time::Duration;
 
@@ -65,8 +64,8 @@ struct Exporter<'a> {
 
 /// Exports telemetry until the future is dropped; does nothing if no collector is configured. `spans` is `None` on
 /// multi-group nodes.
-pub(super) async fn export<S: Service>(api: &S, mut spans: Option<mpsc::Receiver<TraceSpan>>) -> Infallible {
-    let Some(endpoint) = &api.config.server.telemetry.otlp_endpoint else { return std::future::pending().await };
+pub(super) async fn export<S: Service>(api: &S, mut spans: Option<mpsc::Receiver<TraceSpan>>) -> ! {
+    let Some(endpoint) = &api.config.server.telemetry.otlp_endpoint else { std::future::pending::<!>().await };
     let started_us = unix_now_us();
     let id_hasher = RandomState::new();
     let mut exporter = Exporter { config: &api.config, endpoint, started_us, id_hasher, spans_sent: 0 };

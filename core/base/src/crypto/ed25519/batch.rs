@@ -11,7 +11,7 @@
 mod tests;
 
 use ed25519_zebra::{VerificationKey, batch};
-use rand_core_06::{CryptoRng, RngCore, impls};
+use rand_core::{Infallible, TryCryptoRng, TryRng, utils};
 
 use crate::crypto::{Hash256, Hasher256, Signature};
 
@@ -57,27 +57,25 @@ impl CoefficientRng {
     }
 }
 
-impl CryptoRng for CoefficientRng {}
+impl TryCryptoRng for CoefficientRng {}
 
-impl RngCore for CoefficientRng {
-    fn fill_bytes(&mut self, bytes: &mut [u8]) {
+impl TryRng for CoefficientRng {
+    type Error = Infallible;
+
+    fn try_fill_bytes(&mut self, bytes: &mut [u8]) -> Result<(), Infallible> {
         for chunk in bytes.chunks_mut(size_of::<Hash256>()) {
             let block = Hasher256::new().update(&self.seed.0).number(self.counter).finish();
             chunk.copy_from_slice(&block.0[..chunk.len()]);
             self.counter += 1;
         }
-    }
-
-    fn try_fill_bytes(&mut self, bytes: &mut [u8]) -> Result<(), rand_core_06::Error> {
-        self.fill_bytes(bytes);
         Ok(())
     }
 
-    fn next_u32(&mut self) -> u32 {
-        impls::next_u32_via_fill(self)
+    fn try_next_u32(&mut self) -> Result<u32, Infallible> {
+        utils::next_word_via_fill(self)
     }
 
-    fn next_u64(&mut self) -> u64 {
-        impls::next_u64_via_fill(self)
+    fn try_next_u64(&mut self) -> Result<u64, Infallible> {
+        utils::next_word_via_fill(self)
     }
 }

@@ -399,7 +399,7 @@ fn forged_length_reserves_no_memory() {
     // The initial byte is followed by a huge 64-bit length.
     let forged_header = |initial_byte: u8| [initial_byte, 0x0f, 0, 0, 0, 0, 0, 0, 0];
     let [byte_string, text_string, array, map] = [0x5b_u8, 0x7b, 0x9b, 0xbb];
-    assert_fails(decode::<smallvec::SmallVec<[u64; 1]>>(&forged_header(array)), "truncated");
+    assert_fails(decode::<smallvec::SmallVec<u64, 1>>(&forged_header(array)), "truncated");
     for initial_byte in [byte_string, text_string, array, map] {
         assert_fails(decode::<Value>(&forged_header(initial_byte)), "truncated");
     }

@@ -129,7 +129,7 @@ async function follow(url) {
   const isCurrent = cancel();
   if (new URL(url, location.href).origin !== location.origin) return page.foreign();
   page.progress(0, 0);
-  for (let [live, isUpdate] = [false, false]; isCurrent(); ) {
+  for (let [live, isUpdate] = [false, false]; isCurrent();) {
     try {
       const file = await download(url);
       const analysis = isCurrent() && (await read([file]));

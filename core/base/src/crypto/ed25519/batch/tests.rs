@@ -4,7 +4,6 @@ use curve25519_dalek::constants::EIGHT_TORSION;
 use curve25519_dalek::{EdwardsPoint, Scalar};
 use ed25519_zebra::VerificationKeyBytes;
 use proptest::prelude::*;
-use rand_core_06::RngCore as _;
 use sha2::{Digest as _, Sha512};
 
 use super::*;

@@ -68,7 +68,6 @@ impl LineParser {
     }
 
     /// Adds the records in chronological order, and then the other lines.
-    #[expect(clippy::explicit_counter_loop, reason = "`non_record_count` counts only the records that fail to parse")]
     fn add_short_file_records(&mut self, records: &[BufferedRecord]) {
         let mut entries = Vec::new();
         let mut non_record_count = 0;
