@@ -19,8 +19,12 @@ use crate::text::{named_text, printable, text};
 /// leader's no-op does not count, because it may replace a client's entry.
 #[must_use]
 pub fn is_internal(entry: EntryRef<'_>) -> bool {
-    is_protocol_entry(entry)
-        || matches!(entry_display(entry, Names::NONE).class, EntryClass::Session | EntryClass::Configuration)
+    match entry_display(entry, Names::NONE).class {
+        EntryClass::Session | EntryClass::Configuration => true,
+        // A native node's probes and the library's checks have the form of commands.
+        EntryClass::NoOp if entry.kind == EntryKind::Command => true,
+        EntryClass::NoOp | EntryClass::Command => is_protocol_entry(entry),
+    }
 }
 
 /// The purpose of an entry.

@@ -121,6 +121,8 @@ fn entry_labels_decode_sessions_and_commands() {
     // A node publishes only the header of the library's own commands: a label, and no version.
     let command = Bytes::from_static(&[quorumscope_core::machine::user::COMMAND_PREFIX, 1, b'a', 0]);
     let payload = Payload::Command { session: LogIndex(1), acknowledged: RequestNumber(0), command }.encode();
+    assert!(is_internal(log_entry(1, EntryKind::Command, payload.clone()).borrowed()));
+    assert!(!is_internal(log_entry(1, EntryKind::Command, set_payload("x", "1")).borrowed()));
     let control = display_of(EntryKind::Command, payload);
     assert_eq!((control.class, control.label.as_str()), (EntryClass::NoOp, "internal"));
 }
