@@ -249,7 +249,7 @@ async function measure(page, protocol, write) {
   report("console messages", page.messages.join("; ") || "none", page.messages.length === 0);
 }
 
-/** The CPU time of the cluster's relay and nodes for each write through n1, in microseconds. */
+/** The CPU time of the cluster's relay and nodes for each write through the leader, in microseconds. */
 async function measureCpu(_, write, pid) {
   const pids = [pid, ...execFileSync("pgrep", ["-P", pid], { encoding: "utf8" }).trim().split("\n")];
   const ticksOf = (pid) => {
@@ -257,10 +257,17 @@ async function measureCpu(_, write, pid) {
     return Number(user) + Number(system);
   };
   const micros = () => pids.reduce((sum, pid) => sum + ticksOf(pid) * 10_000, 0);
-  for (let attempt = 0; attempt < 100 && !(await write("n1")); attempt++) await sleep(100);
-  await load(() => write("n1"), 1);
+  // A Raft follower redirects.
+  let leader;
+  for (let attempt = 0; !leader; attempt++) {
+    if (attempt === 100) throw new Error("no node accepts a write");
+    const node = `n${(attempt % 3) + 1}`;
+    if (await write(node)) leader = node;
+    else await sleep(100);
+  }
+  await load(() => write(leader), 1);
   const before = micros();
-  const written = await load(() => write("n1"), CPU_SECONDS);
+  const written = await load(() => write(leader), CPU_SECONDS);
   return (micros() - before) / written;
 }
 
