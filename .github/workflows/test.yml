@@ -4,6 +4,8 @@ on:
   push:
     branches: [main]
   pull_request:
+  # release.yml calls this workflow before it publishes.
+  workflow_call:
 
 permissions:
   contents: read
@@ -47,3 +49,14 @@ jobs:
         with:
           node-version: 26
       - run: ./test extras
+
+  # Builds each crate for crates.io from its archive. `cargo package --workspace` would also select the private crates.
+  crates:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v7
+        with:
+          persist-credentials: false
+      - run: rustup toolchain install --no-self-update
+      - run: cargo publish --workspace --locked --dry-run
