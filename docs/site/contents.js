@@ -1,4 +1,5 @@
-// The site's pages and menu order. A page that is not listed here appears after the listed pages of its directory.
+// The site's pages and menu order. The menu begins with the four uses, and each use with its entry page. A reference or
+// an explanation that is not listed here follows the listed ones. Any other such page appears under "Project".
 import { posix } from "node:path";
 import * as generated from "./generated.js";
 import { documents, read } from "./sources.js";
@@ -17,7 +18,7 @@ function page(name) {
 }
 
 /** The pages about the log analyzer, `quorumscope test` and the federation. */
-const extras = [
+export const extras = [
   "how-to/logs",
   "how-to/watching",
   "reference/systems",
@@ -41,36 +42,38 @@ function inDirectory(directory, names = []) {
 }
 
 const sections = {
-  Introduction: [page("getting-started"), page("index")],
-  Tutorials: [
-    ...inDirectory("tutorials", ["command-line", "debugging", "outage", "state-machine", "own-cluster", "library"]),
-    ...generated.lessons(),
-  ],
-  "How-to guides": inDirectory("how-to", [
-    "installing",
-    "teaching",
-    "challenges",
-    "by-hand",
-    "exam-questions",
-    "editing",
-    "comparing",
-    "exploring",
-    "exhaustive",
-    "test-a-state-machine",
-    "headless",
-    "upgrade-a-state-machine",
-    "keep-state-on-disk",
-    "operate-an-application",
-    "operating",
-    "watch-native-nodes",
-    "explain-an-incident",
-    "verifying",
-    "monitoring",
-    "tabs",
-    "embedding",
-    "figures",
-    "releasing",
-  ]),
+  Teach: [
+    "tutorials/teach",
+    "how-to/teaching",
+    "how-to/challenges",
+    "how-to/by-hand",
+    "how-to/exam-questions",
+    "how-to/editing",
+    "how-to/comparing",
+  ].map(page),
+  Debug: [
+    "tutorials/debugging",
+    "how-to/watch-native-nodes",
+    "tutorials/own-cluster",
+    "how-to/explain-an-incident",
+    "how-to/exploring",
+    "how-to/exhaustive",
+  ].map(page),
+  Embed: ["how-to/embedding", "tutorials/outage", "how-to/figures"].map(page),
+  "Run headless": ["how-to/headless", "how-to/test-a-state-machine", "tutorials/command-line", "package"].map(page),
+  "Native nodes": [
+    "how-to/installing",
+    "how-to/operating",
+    "how-to/monitoring",
+    "how-to/verifying",
+    "how-to/tabs",
+    "tutorials/state-machine",
+    "how-to/keep-state-on-disk",
+    "how-to/upgrade-a-state-machine",
+    "how-to/operate-an-application",
+    "tutorials/library",
+  ].map(page),
+  Lessons: generated.lessons(),
   Reference: [
     generated.commands(),
     generated.glossary(),
@@ -97,16 +100,17 @@ const sections = {
       "element",
       "embed-matrix",
     ]),
-    page("package"),
     generated.javascript(),
   ],
   Explanation: inDirectory("explanation", ["raft", "paxos", "pbft", "hotstuff", "hybrid", "misconceptions"]),
   Extras: extras,
   "Design decisions": inDirectory("explanation/decisions"),
 };
-sections.Project = written.filter((other) => !Object.values(sections).flat().includes(other));
+/** The header of every page links to the contents, so the menu does not. */
+const contents = page("index");
+sections.Project = written.filter((other) => other !== contents && !Object.values(sections).flat().includes(other));
 
-export const pages = [...Object.values(sections).flat(), ...generated.scenarios(), ...generated.witnesses()];
+export const pages = [contents, ...Object.values(sections).flat(), ...generated.scenarios(), ...generated.witnesses()];
 
 /** Title overrides for pages whose heading is just the product name. */
 const TITLES = { "index.html": "Contents", "package.html": "The npm package", "project/readme.html": "Overview" };

@@ -12,7 +12,7 @@ const PHONE = { viewport: { width: 390, height: 844 }, colorScheme: "dark" };
 /** One page of each kind. With ALL_PAGES=1 the tests open every page. */
 const SAMPLES = [
   "index",
-  "getting-started",
+  "tutorials/teach",
   "explanation/pbft",
   "how-to/teaching",
   "how-to/embedding",
@@ -151,9 +151,9 @@ test("a rule links to its lines in the handler beside the figure", async ({ page
 
 test("search is usable with the keyboard", async ({ page }) => {
   await page.goto("/docs/lessons/");
-  await page.getByRole("combobox").fill("reproducing incident");
+  await page.getByRole("combobox").fill("debug a cluster");
   await page
-    .getByRole("option", { name: /Reproducing an incident/ })
+    .getByRole("option", { name: /Debug a cluster/ })
     .first()
     .waitFor();
   await page.keyboard.press("ArrowDown");
