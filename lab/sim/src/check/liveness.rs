@@ -4,6 +4,27 @@
 //! protocols only once messages arrive in time again (PBFT §4.5). Liveness is therefore checked in a fault-free period:
 //! all links are healed, all nodes that will restart are up, and no more messages are lost. From then on, a request
 //! must complete within a bound derived from the protocol's timeouts. Raft must also have a leader.
+//!
+//! # Where progress is not guaranteed
+//!
+//! A run reports an [`Unchecked`] reason under these conditions. They also apply to the checks of `recovery`. A
+//! condition that excuses only some stalls excuses no others, and the usual bound applies again once it ends.
+//!
+//! | protocol | condition | not checked |
+//! | --- | --- | --- |
+//! | Paxos; Raft without `pre_vote` or `check_quorum` | a working voter has lost only some of its links | progress |
+//! | Raft without `pre_vote` or `check_quorum` | a removed node still runs | a stall during which terms change |
+//! | Raft without `check_quorum` | a leader has lost its quorum, but still runs | a stall of its clients and followers, or of a quorum that needs them; that its driver stops being ready |
+//! | Raft without `conflict_hints` | a log lacks more than 16 entries of the most up-to-date one | a stall of that node and its clients, or of a quorum that needs it |
+//! | Raft without `pipelining` | an append can take longer on a link than a heartbeat interval | progress |
+//! | Raft | the range of election timeouts is no wider than the longest message delay | progress |
+//! | Raft, Paxos | the leader's disk is too slow for the bound, but syncs within an election timeout | progress |
+//! | all but HotStuff | the leader has a quorum, but no link to some voter | that voter |
+//! | HotStuff | always, because a faulty voter's turns as leader keep failing | `terms-settle` |
+//! | all | in every quorum, a message delay, a sync and the transmission of 4 KiB exceed a quarter of the longest election timeout, or a twelfth of the longest view timeout | progress, except under load |
+//! | all | a client's value takes over a quarter of its `timeout` on a link, or one value of each client takes over a quarter of the longest view timeout | a stall while a request of over 4 KiB is pending, or while a link has a backlog and entries commit |
+//! | all | the bandwidth is limited, and a client never stops | progress, except under load |
+//! | all | messages are still lost at random, or a client has no link to a node that may lead | progress |
 
 use quorumscope_core::quorum::max_faulty;
 use quorumscope_core::types::{NodeId, Time, TimeDelta};

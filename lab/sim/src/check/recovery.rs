@@ -3,6 +3,14 @@
 //! `liveness` requires one response. These checks require that *every* request completes, due keys expire, every
 //! healthy voter votes again, and requested membership changes finish. They judge a series of [`Sample`]s. Each
 //! obligation has its own deadline, which counts from the sample that first shows it, so the cluster may also be idle.
+//!
+//! The deadline is the bound of `liveness`. If the bandwidth is limited, it grows by the time in which a link transmits
+//! all requests of the run four times. A request also gets one client timeout for each node.
+//!
+//! * Expiry is judged by elapsed time, with the lower bound of `log_time`.
+//! * Votes are not required under a stable Byzantine leader, or in PBFT and the hybrid without `complain_on_timeout`.
+//! * A membership change is due once the leader has received it three times (Raft, Paxos), or f+1 healthy voters have.
+//! * Among n nodes, at most 2n + 2 terms or views begin, and two more each time that the period doubles in length.
 
 use quorumscope_core::membership::{Membership, MembershipChange};
 use quorumscope_core::quorum::ByzantineQuorum;

@@ -3,7 +3,8 @@
 //! The checks run only if an honest client has an endless workload. They watch *steady periods*. A period ends at each
 //! command other than a request, and when the members or the running clients change. Slow links, slow disks, crashed
 //! nodes and a partition may last throughout a period. Nothing is checked in a period that has message loss, a faulty
-//! clock, a link that is cut within the quorum's side, or no honest quorum.
+//! clock, a link that is cut within the quorum's side, or no honest quorum. The checks also need equal settings on
+//! all nodes, at most f Byzantine voters, and timeouts and bandwidth that suffice for the load.
 //!
 //! `bounds` derives the limits from the settings, and `check::progress` judges the samples.
 
