@@ -46,7 +46,7 @@ export function lessons() {
     "# Lessons",
     "Each part of a lesson asks one question. Predict the answer, play the figure, and then open the answer.",
     reference.lessons.map(
-      ({ id, title, about }, index) => `${index}. [${title}](/lessons/${id}.html). ${plain(about)}`,
+      ({ id, title, about }, index) => `${index}. [${title}](/lessons/${id}.html) (\`${id}\`). ${plain(about)}`,
     ),
   );
   return [contents, ...chapters];
