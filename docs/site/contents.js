@@ -18,7 +18,7 @@ function page(name) {
 }
 
 /** The pages about the log analyzer, `quorumscope test` and the federation. */
-export const extras = [
+const extras = [
   "how-to/logs",
   "how-to/watching",
   "reference/systems",

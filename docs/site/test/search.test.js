@@ -1,14 +1,30 @@
 // Checks that the site's search leads from a common task to its guide.
 import { expect, test } from "../../../tests/browser/fixtures.mjs";
 
-/** For each task: what a reader types, and the page that explains the task. */
+/** For each main task: what a reader types, and the guide that must be the first hit. */
+const MAIN_TASKS = [
+  ["teach", "tutorials/teach"],
+  ["debug", "tutorials/debugging"],
+  ["embed", "how-to/embedding"],
+  ["headless", "how-to/headless"],
+  ["relay", "how-to/watch-native-nodes"],
+  ["websocket relay", "how-to/watch-native-nodes"],
+  ["wasm-pack", "how-to/headless"],
+  ["add a node", "how-to/operating"],
+  ["deliver a message", "how-to/by-hand"],
+  ["reproduce an incident", "tutorials/debugging"],
+  ["homework", "how-to/challenges"],
+  ["lecture", "how-to/teaching"],
+  ["export svg", "how-to/figures"],
+];
+
+/** For each other task: what a reader types, and the page that must be among the first three hits. */
 const TASKS = [
-  ["getting started", "getting-started"],
-  ["quick start", "getting-started"],
+  ["getting started", "index"],
+  ["quick start", "tutorials/teach"],
   ["install", "how-to/installing"],
   ["embed in mkdocs", "how-to/embedding"],
   ["wasm-pack test", "how-to/headless"],
-  ["headless", "how-to/headless"],
   ["run a scenario", "tutorials/command-line"],
   ["write a lesson", "how-to/teaching"],
   ["analyze etcd logs", "how-to/logs"],
@@ -28,8 +44,16 @@ async function firstHits(query) {
   const pagefind = await import("/docs/pagefind/pagefind.js");
   const { results } = await pagefind.search(query);
   const hits = await Promise.all(results.slice(0, 3).map((result) => result.data()));
-  return hits.map(({ url }) => url);
+  return hits.map(({ url }) => url.replace(/\/$/, "/index.html"));
 }
+
+test("search ranks the guide to each main task first", async ({ page, server }) => {
+  await page.goto(new URL("/docs/glossary.html", server.url).href);
+  for (const [query, guide] of MAIN_TASKS) {
+    const [first] = await page.evaluate(firstHits, query);
+    expect.soft(first, query).toBe(`/docs/${guide}.html`);
+  }
+});
 
 test("search ranks the guide to each common task among the first three hits", async ({ page, server }) => {
   await page.goto(new URL("/docs/glossary.html", server.url).href);
