@@ -1,7 +1,7 @@
 //! The root component, which connects the model, the source and the child components.
 //!
 //! `App` owns the model, passes actions to its reducer and executes the resulting effects. It requests animation frames
-//! only during playback. `shell` connects the header and the tool bar, and `stage` the pictures of a run. Each feature
+//! only during playback, and renders none in which the picture rests. `shell` connects the header and the tool bar, and `stage` the pictures of a run. Each feature
 //! adds its own methods to `App` in its module `app`.
 
 use quorumscope_core::types::{RecordId, Time};
@@ -93,6 +93,8 @@ pub struct App {
     frame_times: Shared<FrameTimes>,
     is_frame_requested: bool,
     last_frame_ms: Option<f64>,
+    /// Whether the first screen has moved to the time of the placeholder's film.
+    pub(crate) has_caught_up: bool,
     /// The notice after the previous update.
     pub(crate) last_notice: Option<Notice>,
     /// Counts the changes of the notice, so that a timer dismisses only the notice for which it was started.
@@ -192,6 +194,7 @@ impl Component for App {
             frame_times: Shared::default(),
             is_frame_requested: false,
             last_frame_ms: None,
+            has_caught_up: false,
             last_notice: None,
             notice_number: 0,
         };
@@ -211,13 +214,16 @@ impl Component for App {
     }
 
     fn update(&mut self, context: &Context<Self>, message: Message) -> bool {
+        let mut has_changed = true;
         match message {
             Message::Action(action) => self.dispatch(context, action),
             Message::Frame(now) => {
                 self.is_frame_requested = false;
                 let elapsed = self.last_frame_ms.map_or(0.0, |last| now - last);
                 self.last_frame_ms = Some(now);
+                let before = self.model.player().shown_moment();
                 self.dispatch(context, Action::Frame(elapsed));
+                has_changed = before.is_none() || before != self.model.player().shown_moment();
             }
             Message::Command(name, value) => self.run_command(context, &name, &value),
             Message::DismissNotice(number) => self.dismiss_notice(context, number),
@@ -252,7 +258,7 @@ impl Component for App {
             js::set_timeout(address::WRITE_DELAY_MS, move || link.send_message(Message::WriteUrl));
         }
         self.request_next_frame(context);
-        true
+        has_changed
     }
 
     fn view(&self, _context: &Context<Self>) -> Html {

@@ -44,13 +44,15 @@ pub fn format_date(unix_us: u64) -> String {
     String::from(date.to_iso_string()).chars().take(19).map(|letter| if letter == 'T' { ' ' } else { letter }).collect()
 }
 
-/// Calls back once, with the frame's time in milliseconds, before the next paint.
+#[wasm_bindgen(raw_module = "../shell/frames.js")]
+extern "C" {
+    #[wasm_bindgen(js_name = requestLimitedFrame)]
+    fn request_limited_frame(callback: JsValue);
+}
+
+/// Calls back once, with the frame's time in milliseconds, before a paint. `static/shell/frames.js` limits their rate.
 pub fn request_animation_frame(callback: impl FnOnce(f64) + 'static) {
-    let closure = Closure::once_into_js(callback);
-    if let Some(window) = window() {
-        // Failure is harmless: a page that is unloading needs no more frames.
-        let _ = window.request_animation_frame(closure.unchecked_ref());
-    }
+    request_limited_frame(Closure::once_into_js(callback));
 }
 
 /// Calls back once, after this many milliseconds.

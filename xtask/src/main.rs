@@ -81,7 +81,7 @@ enum Task {
         #[arg(long, value_name = "COMMIT")]
         against: Option<String>,
     },
-    /// Measure the page's load times on a slow connection and processor, compared with an older commit
+    /// Measure the load times of the page and of a figure on a slow link, compared with an older commit
     BenchLoad {
         /// The commit to compare with
         #[arg(long, value_name = "COMMIT")]

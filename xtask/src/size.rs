@@ -12,8 +12,9 @@ use std::process::Command;
 type FileFilter = fn(&str) -> bool;
 
 /// The size budget of each download, in brotli-compressed bytes.
-const BUDGETS: [(&str, u64, FileFilter); 10] = [
+const BUDGETS: [(&str, u64, FileFilter); 11] = [
     ("the page", 1_590_000, is_page_file),
+    ("the first screen's eight films", 80_000, |name| name.starts_with("films/")),
     ("trace files", 285_000, |name| name.contains(crate::page::TRACES)),
     ("the scenario editor", 95_000, |name| name == crate::page::EDITOR),
     ("the debugger's Code tab", 55_000, |name| name.starts_with(crate::page::CODE)),
@@ -24,13 +25,13 @@ const BUDGETS: [(&str, u64, FileFilter); 10] = [
         is_tab_file(name) && !name.contains("raft") && (name.contains("pbft") || !name.contains("quorumscope_tab"))
     }),
     ("a figure before it is visible", 15_000, |name| name == "quorum-scope.js"),
-    ("a running figure", 965_000, is_figure_file),
+    ("a running figure", 970_000, is_figure_file),
 ];
 
 /// Whether a file counts towards the main page. This is the default for files that belong to no other download.
 fn is_page_file(name: &str) -> bool {
     let foreign_prefixes =
-        ["quorum-scope.", "embed", "snippets.html", "map", "tab", "docs/", "example/", "laboratory/witness/"];
+        ["quorum-scope.", "embed", "snippets.html", "map", "tab", "docs/", "example/", "films/", "laboratory/witness/"];
     !foreign_prefixes.iter().any(|prefix| name.starts_with(prefix))
         && !name.contains(crate::page::TRACES)
         && name != crate::page::EDITOR
@@ -107,7 +108,7 @@ mod tests {
     fn new_file_counts_towards_budget() {
         for (module, new_file, budget) in [
             ("laboratory/quorumscope_web_bg.wasm", "fonts/sans.woff2", 1_590_000),
-            ("quorum-scope.wasm", "quorum-scope.css", 965_000),
+            ("quorum-scope.wasm", "quorum-scope.css", 970_000),
         ] {
             assert!(check_budgets(&[(module.into(), budget)]).is_ok());
             assert!(check_budgets(&[(module.into(), budget), (new_file.into(), 1)]).is_err());

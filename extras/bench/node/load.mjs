@@ -1,77 +1,106 @@
-// node load.mjs ROUNDS OLD_SERVER OLD_PAGE NEW_SERVER NEW_PAGE (`cargo xtask bench-load` calls this)
-// Times cold page loads with network and CPU throttling. Each build is served by its own `quorumscope serve`.
-import { spawn } from "node:child_process";
-import { createInterface } from "node:readline";
-import { launch } from "../../../wasm/package/element/test/harness.mjs";
+// node load.mjs ROUNDS OLD_BINARY OLD_PAGE NEW_BINARY NEW_PAGE (`cargo xtask bench-load` calls this)
+// Times cold loads of the first screen and of a figure with `autoplay`, at 1.6 Mbit/s with gzip: when the picture first
+// moves, and when the engine first responds. The new build is also loaded without its films, which shows their cost.
+import { execFileSync } from "node:child_process";
+import { mkdtempSync, readFileSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { gzipSync } from "node:zlib";
+import { launch, serve } from "../../../wasm/package/element/test/harness.mjs";
 
-/** Chrome DevTools' "Fast 3G" preset, in milliseconds and bytes per second. */
-const FAST_3G = { offline: false, latency: 562.5, downloadThroughput: 180_000, uploadThroughput: 84_375 };
-const CPU_SLOWDOWN = 4;
+/** In milliseconds and bytes per second. */
+const SLOW_LINK = { offline: false, latency: 150, downloadThroughput: 200_000, uploadThroughput: 93_750 };
+/** By steps, the picture rests until its first caption can have been read. */
+const FIGURES = { "by-steps": "autoplay", continuous: "autoplay speed=1" };
 
-async function serve(program, page) {
-  const words = ["serve", "--listen", "127.0.0.1:0", "--web-dir", page];
-  const server = spawn(program, words, { stdio: ["ignore", "pipe", "inherit"] });
-  process.on("exit", () => server.kill());
-  for await (const line of createInterface(server.stdout)) {
-    const url = /page +(http\S+)/.exec(line)?.[1];
-    if (url) return url;
+/** Serves the page and a prepared figure, with every file compressed. */
+async function serveCompressed(binary, page, withFilms) {
+  const dir = mkdtempSync(join(tmpdir(), "quorumscope-load-"));
+  for (const [name, options] of Object.entries(FIGURES)) {
+    const figure = `<quorum-scope scenario="split-brain" ${options}></quorum-scope>`;
+    writeFileSync(join(dir, `${name}.html`), `<!doctype html><meta charset="utf-8">${figure}`);
   }
-  throw new Error(`${program} printed no address`);
+  execFileSync(binary, ["embed", dir, "--web-dir", page]);
+  const site = await serve(join(dir, "nothing"), (path) =>
+    site.files.get(path) ? { "Content-Encoding": "gzip" } : {},
+  );
+  for (const root of [page, dir]) {
+    for (const name of readdirSync(root, { recursive: true })) {
+      const isServed = /\.(html|js|css|json|wasm)$/.test(name) && !name.startsWith("docs");
+      if (isServed && (withFilms || !name.includes("films/")))
+        site.files.set(`/${name}`, gzipSync(readFileSync(join(root, name))));
+    }
+  }
+  rmSync(dir, { recursive: true });
+  return site;
 }
 
-/** Runs in the page. The page counts as interactive once a click on the crash button has visibly crashed a node. */
+/** Runs in the page. A picture moves once it has changed in three frames. The takeover from a poster is only one. */
 async function watch() {
   const frame = () => new Promise(requestAnimationFrame);
-  const painted = async (selector) => {
-    while (!document.querySelector(selector)) await frame();
+  const times = { "layout shift": 0 };
+  new PerformanceObserver((list) => {
+    for (const { value } of list.getEntries()) times["layout shift"] += value;
+  }).observe({ type: "layout-shift" });
+  addEventListener("qs-ready", () => (times.responds = performance.now()));
+  const picture = () =>
+    document.querySelector("still-picture")?.root?.querySelector(".film") ??
+    document.querySelector(".ring, .qs-film > svg") ??
+    document.querySelector("quorum-scope")?.shadowRoot?.getElementById("picture");
+  let markup;
+  let changes = 0;
+  while (!times.moves || !times.responds) {
     await frame();
-    return performance.now();
-  };
-  const click = (selector) =>
-    document.querySelector(selector).dispatchEvent(new MouseEvent("click", { bubbles: true }));
-  const times = { "first frame": await painted(".app"), "cluster drawn": await painted("[data-node]") };
-  click("[data-node]");
-  await painted("[data-testid=menu-crash]");
-  click("[data-testid=menu-crash]");
-  window.times = { ...times, interactive: await painted("[data-status=crashed]") };
+    if (document.querySelector(".app") && !document.getElementById("still")) times.responds ??= performance.now();
+    if (times.moves) continue;
+    const next = picture()?.innerHTML;
+    if (markup && next !== markup && ++changes === 3) times.moves = performance.now();
+    markup = next;
+  }
+  await new Promise((resolve) => setTimeout(resolve, 500));
+  window.times = times;
 }
 
-async function visit(url) {
-  const browser = await launch();
+async function visit(browser, url) {
   const page = await browser.newPage({ viewport: { width: 1440, height: 900 } });
   const devtools = await page.context().newCDPSession(page);
   await devtools.send("Network.enable");
-  await devtools.send("Network.emulateNetworkConditions", FAST_3G);
-  await devtools.send("Emulation.setCPUThrottlingRate", { rate: CPU_SLOWDOWN });
+  await devtools.send("Network.emulateNetworkConditions", SLOW_LINK);
   await page.addInitScript(watch);
-  const downloads = [];
-  page.on("request", (request) => downloads.push(request.response().then((response) => response?.finished())));
   await page.goto(url, { waitUntil: "commit" });
-  await page.waitForSelector("[data-status=crashed]", { timeout: 120_000 });
-  await Promise.all(downloads);
-  const times = await page.evaluate(async () => {
-    while (!window.times) await new Promise(requestAnimationFrame);
-    const ends = performance.getEntriesByType("resource").map(({ responseEnd }) => responseEnd);
-    const [{ startTime }] = performance.getEntriesByName("first-contentful-paint");
-    return { "first paint": startTime, ...window.times, "all downloaded": Math.max(...ends) };
-  });
-  await browser.close();
+  const times = await (
+    await page.waitForFunction(() => window.times, null, { polling: 500, timeout: 120_000 })
+  ).jsonValue();
+  await page.close();
   return times;
 }
 
-const [rounds, oldServer, oldPage, newServer, newPage] = process.argv.slice(2);
-const urls = [await serve(oldServer, oldPage), await serve(newServer, newPage)];
-const visits = [[], []];
-for (let round = 0; round < Number(rounds); round++) {
-  for (const [side, url] of urls.entries()) visits[side].push(await visit(url));
-}
-
+const [rounds, oldBinary, oldPage, newBinary, newPage] = process.argv.slice(2);
+const sites = {
+  old: await serveCompressed(oldBinary, oldPage, true),
+  new: await serveCompressed(newBinary, newPage, true),
+  "new, no film": await serveCompressed(newBinary, newPage, false),
+};
+const browser = await launch();
 const table = {};
-for (const moment of Object.keys(visits[0][0])) {
-  const sorted = visits.map((side) => side.map((times) => Math.round(times[moment])).sort((a, b) => a - b));
-  const [before, now] = sorted.map((times) => times[times.length >> 1]);
-  const ranges = sorted.map((times) => `${times[0]} to ${times.at(-1)}`).join(", ");
-  table[moment] = { "older, ms": before, "this tree, ms": now, ratio: Number((now / before).toFixed(2)), ranges };
+for (const subject of ["index", ...Object.keys(FIGURES)]) {
+  const visits = Object.fromEntries(Object.keys(sites).map((name) => [name, []]));
+  for (let round = 0; round < Number(rounds); round++) {
+    for (const [name, { url }] of Object.entries(sites))
+      visits[name].push(await visit(browser, `${url}/${subject}.html`));
+  }
+  for (const [name, all] of Object.entries(visits)) {
+    const sorted = (key) => all.map((times) => times[key]).sort((first, second) => first - second);
+    const median = (key) => Math.round(sorted(key)[all.length >> 1]);
+    const moves = median("moves");
+    table[`${subject}, ${name}`] = {
+      "moves, ms": moves,
+      "of old": Number((moves / (table[`${subject}, old`]?.["moves, ms"] ?? moves)).toFixed(2)),
+      "responds, ms": median("responds"),
+      "largest layout shift": sorted("layout shift").at(-1),
+    };
+  }
 }
 console.table(table);
-process.exit();
+await browser.close();
+for (const site of Object.values(sites)) site.close();

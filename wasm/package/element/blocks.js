@@ -1,7 +1,7 @@
 // Inserts a figure above each code block whose first line is `#: quorum-scope`. A block that contains only `#:` lines
 // is hidden, because it has no scenario text to show. So is a lesson or a challenge, whose text contains the answers.
 // Class names differ between site generators, so blocks are detected by their first line only.
-// cli/src/embed/page.rs does the same for a built site.
+// cli/author/src/embed/page.rs does the same for a built site.
 
 import { kindOf } from "./content.js";
 import { make } from "./dom.js";

@@ -14,10 +14,10 @@ import {
   isSet,
   propertyOf,
 } from "./options.js";
-import { notePosterClick, posterOf } from "./poster.js";
+import { notePosterClick, posterOf, requestFilm } from "./poster.js";
 
 /** @import { Caption, Options, QuorumScopeElement } from "./api.js" */
-/** @import { AppKind, ContentPlayer, Kind, Method, Open, ReflectedOptions } from "./types.js" */
+/** @import { AppKind, ContentPlayer, FilmRequest, Kind, Method, Open, ReflectedOptions } from "./types.js" */
 
 /**
  * @typedef {object} LoadAttempt
@@ -25,6 +25,7 @@ import { notePosterClick, posterOf } from "./poster.js";
  * @property {Promise<void> | undefined} ready Resolves once `player` or `error` is set, or the attempt has been stopped.
  * @property {Kind} [kind]
  * @property {boolean} [isFramed] Whether the content runs in a frame of the app.
+ * @property {FilmRequest} [film] The poster's film, which plays until `player` begins.
  * @property {ContentPlayer} [player]
  * @property {Error} [error]
  */
@@ -107,7 +108,9 @@ class QuorumScope extends Base {
     root.adoptedStyleSheets = [sheetOf(FRAME_CSS), this.#size];
     root.append(this.#probe, this.#frame);
     this.#probe.addEventListener("transitionend", () => this.#followTheme());
-    this.#slot.addEventListener("click", ({ target }) => notePosterClick(this, /** @type {Element} */ (target)));
+    this.#slot.addEventListener("click", ({ target }) => {
+      if (notePosterClick(this, /** @type {Element} */ (target))) this.#run?.film?.stop.abort();
+    });
     // Documentation sites use arrow and letter keys for navigation, and ignore preventDefault().
     for (const type of ["keydown", "keypress", "keyup"]) {
       this.addEventListener(type, (event) => event.stopPropagation());
@@ -261,6 +264,7 @@ class QuorumScope extends Base {
   /** @param {LoadAttempt} run */
   async #load(run) {
     this.#showStatus(posterOf(this) ? "" : "Loading the figure…");
+    if (this.autoplay) run.film = requestFilm(this, () => this.#visible);
     run.player = await this.#open(run);
     run.stop.signal.throwIfAborted();
     this.#showStatus("");
@@ -303,7 +307,7 @@ class QuorumScope extends Base {
     }
     const { open } = await loadPlayer();
     checkOptions(this);
-    return open(this, source, this.#frame, signal, fail);
+    return open(this, source, this.#frame, signal, fail, run.film);
   }
 
   /** @returns {Promise<ContentPlayer>} */
@@ -342,7 +346,9 @@ class QuorumScope extends Base {
       /** @type {Record<Method, (this: QuorumScope, ...values: unknown[]) => Promise<unknown>>} */ (
         QuorumScope.prototype
       )[name] = async function (...values) {
-        return (await this.#player()).call(name, ...values);
+        const player = this.#player();
+        if (name !== "play") this.#run?.film?.stop.abort();
+        return (await player).call(name, ...values);
       };
     }
     for (const name of OPTIONS) {

@@ -1,6 +1,7 @@
 // Starts the wasm engine and opens a figure in it. All figures on a page share one engine instance.
 
 import { Figure } from "engine";
+import { playFilm } from "./film.js";
 import { milliseconds } from "./options.js";
 import { Player } from "./player.js";
 import { STRINGS } from "./strings.js";
@@ -41,13 +42,14 @@ export function opener(start) {
     return start();
   }
 
-  return async (host, source, frame, signal, fail) => {
+  return async (host, source, frame, signal, fail, filmRequest) => {
     signal.throwIfAborted();
     engine ??= startIfAllowed();
     engine.catch(() => (engine = undefined));
     /** @param {string} [selected] */
     const build = (selected) => newFigure(source, host, selected);
-    const player = new Player({ host, source, build, signal, fail });
+    const film = filmRequest && playFilm(filmRequest, signal);
+    const player = new Player({ host, source, build, signal, fail, film });
     await player.mount(frame, engine);
     return player;
   };

@@ -2,6 +2,7 @@
 // a method call is pending. Read next: view.js.
 
 import { spans } from "engine";
+import { FILM_FRAME_MS } from "../../../web/static/shell/film.js";
 import { exportFigure } from "./export.js";
 import { listOf, milliseconds } from "./options.js";
 import { posterOf } from "./poster.js";
@@ -9,6 +10,7 @@ import { cancelFrame, inSlices, nextTask, requestFrame } from "./slices.js";
 import { View } from "./view.js";
 import { STRINGS } from "./strings.js";
 
+/** @import { Film } from "../../../web/static/shell/film.js" */
 /** @import { Cluster, ExportOptions, Format, NodeName, Time } from "./api.js" */
 /** @import { EventName, Fail, Figure, FigureInfo, FrameOptions, Host, Mark, Method, Span } from "./types.js" */
 
@@ -64,6 +66,8 @@ export class Player {
    */
   #caption;
   #visible = false;
+  /** Whether something other than playback may have changed the frame since it was drawn. */
+  #isStale = true;
   /** @type {number | undefined} */
   #lastFrame;
   /** @type {(value?: unknown) => void} */
@@ -73,9 +77,10 @@ export class Player {
   #pending = 0;
   #reducedMotion = matchMedia("(prefers-reduced-motion: reduce)");
 
-  /** @param {{ host: Host, source: string, build: Build, signal: AbortSignal, fail: Fail }} parts */
-  constructor({ host, source, build, signal, fail }) {
+  /** @param {{ host: Host, source: string, build: Build, signal: AbortSignal, fail: Fail, film?: Film }} parts */
+  constructor({ host, source, build, signal, fail, film }) {
     this.source = source;
+    this.film = film;
     this.#host = host;
     this.#build = build;
     this.#signal = signal;
@@ -114,6 +119,7 @@ export class Player {
     const hasPreview = this.#host.start === null || this.#info.hasChosenMoment || Boolean(this.#info.control);
     this.#opening = hasPreview && !this.#autoplays();
     await (this.#opening ? this.#moveToPreview() : this.#moveTo(this.#info.start));
+    await this.#prepare(this.film?.file?.until ?? this.time);
     await pause();
     // Warm-up: compiles the rendering code. The result is discarded, so this task causes no layout.
     this.#figure.frame(this.time, { width: 720, height: 490, panels: this.#panels(), theme: "page" });
@@ -125,10 +131,25 @@ export class Player {
 
   /** Dispatches `qs-ready`, and carries out the early clicks, or else starts playback if `autoplay` applies. */
   begin() {
-    if (this.#autoplays() && !this.#pending) this.call("play").catch(this.#fail);
+    this.film?.stop();
+    if (!this.film?.file && this.#autoplays() && !this.#pending) this.call("play").catch(this.#fail);
     const { name, protocol, nodes, start, end } = this.#info;
     this.#emit("ready", { name, protocol, nodes, start, end });
+    if (this.film?.file) this.#takeOver(this.film);
     this.#startQueue();
+  }
+
+  /**
+   * Repeats the frames that `film` has shown, so that the picture, the caption and its reading time continue.
+   * @param {Film} film
+   */
+  #takeOver({ elapsed, isPaused }) {
+    this.#setState("playing");
+    for (let left = elapsed; left > 0 && !this.#signal.aborted; left -= FILM_FRAME_MS) {
+      this.#step(Math.min(left, FILM_FRAME_MS));
+    }
+    if (isPaused) this.pause();
+    this.#draw();
   }
 
   /** @param {boolean} visible */
@@ -138,8 +159,14 @@ export class Player {
     this.refresh();
   }
 
-  /** Requests an animation frame, or cancels the request if the figure is hidden, busy or removed. */
+  /** Draws the figure again in the next animation frame. */
   refresh() {
+    this.#isStale = true;
+    this.#requestFrame();
+  }
+
+  /** Requests an animation frame, or cancels the request if the figure is hidden, busy or removed. */
+  #requestFrame() {
     if (!this.#visible || this.#pending || this.#signal.aborted) cancelFrame(this.#tick);
     else requestFrame(this.#tick);
   }
@@ -372,25 +399,27 @@ export class Player {
   #onFrame(now) {
     const elapsed = Math.min(now - (this.#lastFrame ?? now), FRAME_MS_MAX);
     this.#lastFrame = now;
-    const playing = this.state === "playing";
-    const bySteps = this.#playsBySteps();
-    const rests = !playing || (bySteps && this.#caption);
-    const next = rests ? this.time : this.#figure.advance(this.time, elapsed * this.#speed(), bySteps);
+    const { time, state } = this;
+    const caption = this.#caption;
     if (!this.#complete) {
       this.#complete = this.#figure.prepare(this.#info.end);
       this.#marks = this.#figure.marks();
       this.#info = this.#figure.info();
+      this.#isStale = true;
     }
-    if (playing) this.#advance(next, elapsed);
-    this.#draw();
-    if (this.state === "playing" || !this.#complete) this.refresh();
+    if (state === "playing") this.#step(elapsed);
+    if (this.#isStale || this.time !== time || this.state !== state || this.#caption !== caption) this.#draw();
+    if (this.state === "playing" || !this.#complete) this.#requestFrame();
   }
 
   /**
-   * @param {number} next
+   * Plays `elapsed` real milliseconds. cli/author/src/embed/film.rs does the same for a poster's film.
    * @param {number} elapsed
    */
-  #advance(next, elapsed) {
+  #step(elapsed) {
+    const bySteps = this.#playsBySteps();
+    const rests = bySteps && this.#caption;
+    const next = rests ? this.time : this.#figure.advance(this.time, elapsed * this.#speed(), bySteps);
     if (this.#caption) this.#caption.remaining -= elapsed;
     // Without a caption, this compares undefined, which is false.
     if (/** @type {number} */ (this.#caption?.remaining) < 0) this.#caption = undefined;
@@ -432,6 +461,7 @@ export class Player {
   #draw() {
     // An event listener may have changed the scenario, which frees this run.
     if (this.#signal.aborted) return;
+    this.#isStale = false;
     /** @type {FrameOptions} */
     const style = {
       ...this.#view.size,
@@ -441,10 +471,11 @@ export class Player {
     };
     const showsOutcome = this.time >= this.#info.end && !this.#caption?.isError;
     const outcome = showsOutcome ? this.#figure.outcome() : undefined;
+    const playing = this.state === "playing";
     this.#view.show({
       info: this.#info,
       marks: this.#marks,
-      svg: this.#figure.frame(this.time, { ...style, playing: this.state === "playing", bySteps: this.#showsStep() }),
+      picture: this.#figure.patch(this.time, { ...style, playing, bySteps: this.#showsStep() }),
       nodes: this.#figure.nodes(this.time, style),
       text: outcome?.text ? [{ text: outcome.text }] : this.#captionText(),
       stressed: Boolean(this.#caption) && !this.#opening && !outcome,

@@ -1,5 +1,7 @@
 // Cooperative scheduling. The engine runs on the main thread in short time slices, so the page stays responsive.
 
+import { requestLimitedFrame } from "../../../web/static/shell/frames.js";
+
 const SLICE_MS = 6;
 /** The script budget per animation frame. Layout and paint take about twice as long on top of this. */
 const FRAME_SLICE_MS = 3;
@@ -44,7 +46,7 @@ let isScheduled = false;
  */
 export function requestFrame(job) {
   waiting.add(job);
-  if (!isScheduled) requestAnimationFrame(runFrame);
+  if (!isScheduled) requestLimitedFrame(runFrame);
   isScheduled = true;
 }
 
@@ -59,5 +61,5 @@ function runFrame(now) {
     if (performance.now() > deadline) break;
   }
   isScheduled = waiting.size > 0;
-  if (isScheduled) requestAnimationFrame(runFrame);
+  if (isScheduled) requestLimitedFrame(runFrame);
 }

@@ -48,6 +48,7 @@ export type Open = (
   frame: HTMLElement,
   signal: AbortSignal,
   fail: Fail,
+  film?: FilmRequest,
 ) => Promise<ContentPlayer>;
 
 /** A message from app/frame.js. Times are in milliseconds. */
@@ -69,6 +70,7 @@ export type FrameMessage =
 export interface Figure extends Bindings {
   info(): FigureInfo;
   frame(at: number, options: FrameOptions): string;
+  patch(at: number, options: FrameOptions): Patch;
   animation(from: number, to: number, options: FrameOptions): string | undefined;
   nodes(at: number, options: FrameOptions): NodeShape[];
   marks(): Mark[];
@@ -123,6 +125,17 @@ export interface FrameOptions {
   to?: number;
 }
 
+/** A frame, relative to the previous one. */
+export interface Patch {
+  /** An empty SVG document that replaces the previous one. */
+  document?: string;
+  label: string;
+  /** The document's children, each as its index in the previous frame or as markup. */
+  children: (number | string)[];
+  /** The changed attributes, each with the index of its element in the previous frame. */
+  motions: [number, string, string][];
+}
+
 /** A node's circle in the picture, in CSS pixels. */
 export interface NodeShape {
   id: string;
@@ -163,11 +176,21 @@ export interface Poster {
   isOpening: boolean;
 }
 
+/** The download of a poster's film. */
+export interface FilmRequest {
+  /** The poster's visible picture, which the film replaces. */
+  picture: Element;
+  response: Promise<Response | undefined>;
+  isVisible: () => boolean;
+  /** Freezes the film, because the reader or a script has acted. */
+  stop: AbortController;
+}
+
 /** The content of one frame of the view. */
 export interface Scene {
   info: FigureInfo;
   marks: Mark[];
-  svg: string;
+  picture: Patch;
   nodes: NodeShape[];
   text: Span[];
   /** Whether `text` is a caption or a message instead of the narration. */

@@ -1,5 +1,5 @@
-// The controls around the engine's SVG. The SVG is replaced on every frame. The buttons that overlay its nodes are
-// reused, so they keep keyboard focus. Until the first frame, the view lies over the poster and shows only its buttons.
+// The controls around the engine's SVG. Each frame keeps the SVG's unchanged elements, and the buttons over its nodes,
+// which thus keep keyboard focus. Until the first frame, the view lies over the poster and shows only its buttons.
 
 import { stylesheet } from "engine";
 import { TRANSPORT_ICONS } from "../../../web/static/shell/parts.js";
@@ -12,7 +12,7 @@ import { STRINGS } from "./strings.js";
 
 /** @import { Theme } from "./api.js" */
 /** @import { Player, PlayerMethod } from "./player.js" */
-/** @import { Control, Host, Poster, Scene, Span, ViewParts } from "./types.js" */
+/** @import { Control, Host, Patch, Poster, Scene, Span, ViewParts } from "./types.js" */
 
 /** @typedef {{ [Name in PlayerMethod]: [Name, ...Parameters<Player[Name]>] }[PlayerMethod]} PlayerCall */
 
@@ -22,6 +22,8 @@ const LOCAL_PAGE = "http://127.0.0.1:8080/";
 const LOCAL_HOSTS = ["localhost", "127.0.0.1", "[::1]"];
 /** The minimum interval between screen reader announcements during playback. */
 const ANNOUNCE_MS = 3000;
+/** The minimum interval between updates of the slider and the clock during playback. Each costs a layout and a paint. */
+const PROGRESS_MS = 100;
 const SLIDER_STEPS = 500;
 const TICKS_MAX = 100;
 
@@ -78,6 +80,33 @@ function renderSpan({ text, code, strong, emphasis, href }) {
   return href ? make("a", { href, target: "_blank", rel: "noopener noreferrer" }, node) : node;
 }
 
+/**
+ * Changes the SVG document in `container` into the next frame.
+ * @param {HTMLElement} container
+ * @param {Patch} patch
+ */
+function applyPatch(container, { document: replacement, label, children, motions }) {
+  if (replacement) container.innerHTML = replacement;
+  const svg = /** @type {Element} */ (container.firstElementChild);
+  if (svg.ariaLabel !== label) svg.setAttribute("aria-label", label);
+  const previous = [...svg.children];
+  for (const [index, name, value] of motions) previous[index].setAttribute(name, value);
+  const kept = new Set(children);
+  for (const [index, element] of previous.entries()) {
+    if (!kept.has(index)) element.remove();
+  }
+
+  // One call of the parser is much faster than one for each element.
+  const parsed = /** @type {Element} */ (svg.cloneNode());
+  parsed.innerHTML = children.filter((child) => typeof child === "string").join("");
+  let next = svg.firstChild;
+  for (const child of children) {
+    const element = typeof child === "string" ? /** @type {ChildNode} */ (parsed.firstChild) : previous[child];
+    if (element === next) next = element.nextSibling;
+    else svg.insertBefore(element, next);
+  }
+}
+
 export class View {
   /**
    * The size of the picture in CSS pixels. The constructor measures it.
@@ -96,6 +125,11 @@ export class View {
   #resizes = new ResizeObserver(() => this.#onResize());
   #stageSize = "";
   #announcedAt = -Infinity;
+  #progressShownAt = -Infinity;
+  /** @type {number | undefined} */
+  #progressTimer;
+  /** @type {number | undefined} */
+  #announceTimer;
   #writes = 0;
   #actions = Promise.resolve();
   /** @type {Poster | undefined} */
@@ -140,10 +174,11 @@ export class View {
 
   /** @param {Poster} poster */
   #coverPoster(poster) {
-    const { offer, toggle, clock } = this.#parts;
+    const { offer, clock } = this.#parts;
     this.#poster = poster;
     offer.textContent = poster.isOpening ? STRINGS.fromStart : "";
-    toggle.title = toggle.ariaLabel = STRINGS.play;
+    this.#showFilmState();
+    if (this.#player.film) this.#player.film.onchange = () => this.#showFilmState();
     clock.textContent = STRINGS.loading;
     this.#showLink("");
     const takeClick = () => {
@@ -153,6 +188,21 @@ export class View {
     };
     poster.element.onchange = takeClick;
     takeClick();
+  }
+
+  #showFilmState() {
+    if (this.#scene) return;
+    const { film } = this.#player;
+    const isPlaying = film?.isRunning && !film.isPaused;
+    this.#root.dataset.state = isPlaying ? "playing" : "paused";
+    this.#parts.toggle.title = this.#parts.toggle.ariaLabel = isPlaying ? STRINGS.pause : STRINGS.play;
+  }
+
+  /** Plays or pauses the figure, or its film. An impatient second click on a still poster must not pause the figure. */
+  #toggle() {
+    const { film } = this.#player;
+    if (film?.isRunning) film.toggle();
+    else this.#act([this.#scene ? "toggle" : "play"]);
   }
 
   /** @param {CSSStyleSheet} sheet */
@@ -187,18 +237,34 @@ export class View {
       this.#root.style.visibility = "";
     }
     this.#scene = scene;
-    const { title, picture, toggle, slider, clock, track } = this.#parts;
-    const { state, time } = this.#player;
+    const { title, picture, toggle } = this.#parts;
+    const { state } = this.#player;
     // A new caption forces a layout. Update it first, so that the layout does not also include the new SVG.
     this.#showCaption();
     this.#update("title", this.#host.label ?? scene.info.name, (text) => (title.textContent = text));
-    this.#update("picture", scene.svg, (svg) => (picture.innerHTML = svg));
+    applyPatch(picture, scene.picture);
     this.#update("nodes", JSON.stringify(scene.nodes), () => this.#showNodes());
     this.#update("marks", scene.marks, () => this.#showTicks());
     this.#update("page", this.#host.page, () => this.#showLink(""));
     this.#update("state", state, () => (this.#root.dataset.state = state));
     this.#update("toggle", this.#toggleLabel(), (label) => (toggle.title = toggle.ariaLabel = label));
     if (scene.info.control) this.#control?.show(scene.info.control.selected);
+    this.#showProgress();
+  }
+
+  #showProgress() {
+    const { slider, clock, track } = this.#parts;
+    const { state, time } = this.#player;
+    const wait = this.#progressShownAt + PROGRESS_MS - performance.now();
+    if (state === "playing" && wait > 0) {
+      // The picture may come to rest, and then no further frame is drawn.
+      this.#progressTimer ??= setTimeout(() => {
+        this.#progressTimer = undefined;
+        this.#showProgress();
+      }, wait);
+      return;
+    }
+    this.#progressShownAt = performance.now();
     slider.value = this.#fraction(time) * SLIDER_STEPS;
     track.style.setProperty("--done", `${this.#fraction(time) * 100}%`);
     clock.textContent = slider.ariaValueText = `${(time / 1000).toFixed(3)} s`;
@@ -258,7 +324,7 @@ export class View {
   }
 
   #showCaption() {
-    const { caption, text, offer, toggle, announcer } = this.#parts;
+    const { caption, text, offer, toggle } = this.#parts;
     const scene = this.#scene;
     const focused = this.#host.shadowRoot.activeElement;
     caption.classList.toggle("stressed", scene.stressed);
@@ -270,12 +336,22 @@ export class View {
       text.replaceChildren(make("span", {}, ...scene.text.map(renderSpan)));
       text.tabIndex = text.scrollHeight > text.clientHeight ? 0 : -1;
     });
-    // Only the focused figure makes screen reader announcements.
-    const due = this.#player.state === "paused" || performance.now() - this.#announcedAt > ANNOUNCE_MS;
-    if (focused && due && announcer.textContent !== text.textContent) {
-      announcer.textContent = text.textContent;
-      this.#announcedAt = performance.now();
+    this.#announce();
+  }
+
+  /** Passes the caption to screen readers, if the figure has the focus. */
+  #announce() {
+    const { text, announcer } = this.#parts;
+    clearTimeout(this.#announceTimer);
+    if (!this.#host.shadowRoot.activeElement || announcer.textContent === text.textContent) return;
+    const wait = this.#announcedAt + ANNOUNCE_MS - performance.now();
+    if (this.#player.state === "playing" && wait > 0) {
+      // A resting picture draws no frame that could do this later.
+      this.#announceTimer = setTimeout(() => this.#announce(), wait);
+      return;
     }
+    announcer.textContent = text.textContent;
+    this.#announcedAt = performance.now();
   }
 
   #showNodes() {
@@ -320,6 +396,7 @@ export class View {
    * @param {PlayerCall[]} calls
    */
   #act(...calls) {
+    this.#player.film?.stop();
     if (!this.#scene) this.#parts.offer.textContent = STRINGS.loading;
     const run = async () => {
       for (const call of calls) {
@@ -332,8 +409,7 @@ export class View {
 
   #listen() {
     const { toggle, offer, reset, write, partition, heal, slider, open } = this.#parts;
-    // An impatient second click while the engine loads must not pause the figure again.
-    toggle.onclick = offer.onclick = () => this.#act([this.#scene ? "toggle" : "play"]);
+    toggle.onclick = offer.onclick = () => this.#toggle();
     this.#parts.previous.onclick = () => this.#act(["jump", -1]);
     this.#parts.next.onclick = () => this.#act(["jump", 1]);
     reset.onclick = () => this.#act(["reset"]);
@@ -366,7 +442,7 @@ export class View {
     if (event.altKey || event.ctrlKey || event.metaKey) return;
     const direction = { ArrowLeft: -1, ArrowRight: 1 }[key];
     if (key === "Escape") target.blur();
-    else if (key === " " && !target.matches("button")) this.#act(["toggle"]);
+    else if (key === " " && !target.matches("button")) this.#toggle();
     else if (direction && !target.matches("input")) this.#act(["jump", direction]);
     else return;
     event.preventDefault();

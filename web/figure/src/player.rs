@@ -17,7 +17,7 @@ use quorumscope_view::timeline::MarkKind;
 
 use crate::Error;
 use crate::draw::traffic::LabelHistory;
-use crate::draw::{FRAME_MS, Film, FrameData, FrameOptions, Panel, RingInputs};
+use crate::draw::{FRAME_MS, Film, FrameData, FrameOptions, Panel, Patch, RingInputs, Shown};
 use crate::narration::{self, READING_MS};
 use crate::outcome::{FinishedRun, Outcome};
 use crate::pacing::Reading;
@@ -55,6 +55,8 @@ pub struct Figure {
     charts: Charts,
     /// The message labels of the latest frame.
     label_history: LabelHistory,
+    /// The frame that the latest patch has led to.
+    shown: Shown,
     /// The reader's progress with the sentence that playback by steps has shown last.
     reading: (Caption, Reading),
     pending_command: Option<PendingCommand>,
@@ -90,6 +92,7 @@ impl Figure {
             chart: Chart::default(),
             charts: Charts::default(),
             label_history: LabelHistory::default(),
+            shown: Shown::default(),
             reading: Default::default(),
             pending_command: None,
             animation: None,
@@ -261,6 +264,19 @@ impl Figure {
         self.frame_data(at, options).svg(options)
     }
 
+    /// Renders the frame at time `at` as its differences from that of the previous call.
+    pub fn patch(&mut self, at: Time, options: &FrameOptions) -> Patch {
+        let mut shown = core::mem::take(&mut self.shown);
+        let patch = self.frame_data(at, options).patch(&mut shown, options);
+        self.shown = shown;
+        patch
+    }
+
+    /// Appends the frame at time `at` to `film`.
+    pub fn add_frame(&mut self, film: &mut Film, at: Time, options: &FrameOptions) {
+        film.add_frame(self.frame_data(at, options).shapes(options), options.theme);
+    }
+
     /// Adds one frame to an animated SVG document, and returns the document after the last frame.
     ///
     /// # Errors
@@ -281,7 +297,7 @@ impl Figure {
         }
         let mut job = running_job.unwrap_or(AnimationJob { request, next_frame_at: from, film: Film::default() });
         let frame_options = FrameOptions { playing: job.next_frame_at < to, ..options.clone() };
-        job.film.add_frame(&self.frame_data(job.next_frame_at, &frame_options), options);
+        self.add_frame(&mut job.film, job.next_frame_at, &frame_options);
         if job.film.estimated_bytes > MAX_FILM_BYTES {
             let reached_ms = job.next_frame_at.0 / 1_000;
             return Err(Error::Option(format!("the animation exceeds 8 MB at {reached_ms}ms: end it before that")));

@@ -47,6 +47,20 @@ pub enum EventKind {
     Change,
 }
 
+impl EventKind {
+    /// The name in the element's events and in its option `pause-at`.
+    #[must_use]
+    pub fn name(&self) -> &'static str {
+        match self {
+            Self::Election(_) => "election",
+            Self::Commit(..) => "commit",
+            Self::Violation(_) => "violation",
+            Self::Fault => "fault",
+            Self::Change => "change",
+        }
+    }
+}
+
 /// A term, ballot or view that an honest node entered during the run.
 pub(crate) struct NewTerm {
     /// The epoch and the term.

@@ -7,6 +7,7 @@ use quorumscope_view::View;
 use quorumscope_view::timeline::Timeline;
 use roxmltree::{Document, Node};
 
+use crate::draw::Child;
 use crate::{Error, EventKind, Figure, FrameOptions, Overrides, Panel, Script, Theme, catalogue, names, scenarios};
 
 const PROPOSAL_STEP: &str = "[[step]]\nat = '700ms'\npropose = { set = { key = 'x', value = '1' } }";
@@ -57,6 +58,37 @@ fn figure_matches_simulator_for_every_protocol() {
         assert_eq!(texts.iter().filter(|text| *text == "n4").count(), 3, "once in each panel: {texts:?}");
         assert!(texts.iter().any(|text| text == "x=1"), "{texts:?}");
         assert!(figure.events().iter().any(|event| matches!(event.kind, EventKind::Commit(..))));
+    }
+}
+
+/// Applies each patch as the element does, with seeks and a change of size in between.
+#[test]
+fn patches_add_up_to_whole_frames() {
+    for name in ["split-brain", "pbft-normal-case"] {
+        let mut patched = prepared_figure(name, ms(2_000));
+        let mut whole = prepared_figure(name, ms(2_000));
+        // The motion attribute and the contents of each child.
+        let mut children: Vec<(String, String)> = Vec::new();
+        let mut kept_count = 0;
+        for (index, at) in (0..).zip([600, 601, 603, 610, 611, 900, 20, 21]) {
+            let options = FrameOptions { width: if index < 4 { 640.0 } else { 400.0 }, playing: true, ..all_panels() };
+            let patch = patched.patch(ms(at), &options);
+            assert_eq!(patch.document.is_some(), index % 4 == 0);
+            let apply = |child: &Child| match child {
+                Child::New(markup) => markup.split_once('>').map(|(tag, rest)| (tag.into(), rest.into())).unwrap(),
+                Child::Kept(index, motion) => {
+                    let (tag, rest) = children[*index].clone();
+                    let moved = motion.and_then(|motion| motion.attribute());
+                    (moved.map_or(tag, |(name, value)| format!("<g {name}=\"{value}\"")), rest)
+                }
+            };
+            children = patch.children.iter().map(apply).collect();
+            kept_count += patch.children.iter().filter(|child| matches!(child, Child::Kept(..))).count();
+            let body: String = children.iter().map(|(tag, rest)| format!("{tag}>{rest}")).collect();
+            let frame = whole.frame(ms(at), &options);
+            assert!(frame.ends_with(&format!("</style>{body}</svg>\n")), "{name} at {at} ms");
+        }
+        assert!(kept_count > children.len(), "{name}");
     }
 }
 

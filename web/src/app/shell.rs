@@ -7,6 +7,7 @@ use quorumscope_figure::{challenges, lessons};
 use yew::prelude::*;
 
 use super::App;
+use crate::home::model::film_frames;
 use crate::model::cursor::to_record_time;
 use crate::model::selection::{Sheet, Views};
 use crate::model::{Action, Model, Screen};
@@ -94,6 +95,14 @@ impl App {
         // `static/laboratory/presenter.js` sends this once it knows that the server hosts a class.
         if name == "class" {
             return self.dispatch(context, Action::PresentClass);
+        }
+        // `static/laboratory/start.js` sends the milliseconds that the placeholder's film has played.
+        if name == "catch-up" {
+            for frame_ms in film_frames(value.parse().unwrap_or(0)) {
+                self.dispatch(context, Action::Frame(frame_ms));
+            }
+            self.has_caught_up = true;
+            return;
         }
         if name == "host-call" {
             return self.call_from_host(context, value);

@@ -30,7 +30,13 @@ impl App {
             is_resizable: home.is_resizable(),
             on_action: self.on_action.clone(),
         };
-        let class = classes!("app", "at-home", is_starting.then_some("starting"), is_playing.then_some("playing"));
+        let class = classes!(
+            "app",
+            "at-home",
+            is_starting.then_some("starting"),
+            is_playing.then_some("playing"),
+            self.has_caught_up.then_some("caught-up")
+        );
         html! {
             <div key="home" {class}>
                 <div class="top" inert={model.is_blank}>

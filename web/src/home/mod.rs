@@ -5,6 +5,8 @@ mod action_tests;
 pub mod app;
 pub mod model;
 #[cfg(test)]
+mod placeholder_tests;
+#[cfg(test)]
 mod step_tests;
 #[cfg(test)]
 mod tests;

@@ -8,6 +8,7 @@ use core::ops::RangeInclusive;
 
 use quorumscope_core::record::Command;
 use quorumscope_core::types::NodeId;
+use quorumscope_figure::draw::{FRAME_MS, OPENING_FRAMES};
 use quorumscope_figure::first_screen;
 use quorumscope_lab::protocols::ProtocolName;
 use quorumscope_lab::scenario::{Pattern, Scenario, Step, StepCommand};
@@ -55,6 +56,12 @@ pub enum HomeAction {
 /// The numbers of servers on offer. A Byzantine protocol needs four to tolerate a fault.
 pub fn server_counts(protocol: ProtocolName) -> RangeInclusive<usize> {
     if protocol.is_bft() { 4..=9 } else { 3..=9 }
+}
+
+/// The durations of the frames that bring a new run to `elapsed_ms` of the placeholder's film, in milliseconds.
+pub fn film_frames(elapsed_ms: u32) -> impl Iterator<Item = f64> {
+    let starts = (0..elapsed_ms).step_by(FRAME_MS as usize).take(OPENING_FRAMES);
+    starts.map(move |start| f64::from(elapsed_ms - start).min(FRAME_MS))
 }
 
 /// The state of the first screen.

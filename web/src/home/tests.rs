@@ -1,15 +1,12 @@
 //! Plays the first screen's cluster frame by frame. Durations are sums of frame times, not wall time.
 
-use std::path::Path;
-
 use quorumscope_core::record::Command;
 use quorumscope_core::types::NodeId;
 use quorumscope_figure::draw::cluster::{ClusterPicture, Highlights};
+use quorumscope_figure::draw::logs;
 use quorumscope_figure::draw::stage::Stage;
 use quorumscope_figure::draw::traffic::TrafficFrame;
-use quorumscope_figure::draw::{logs, still_image};
 use quorumscope_figure::shape::{Bounds, Geometry, Shape, legibility_faults};
-use quorumscope_figure::{FrameOptions, Theme, stylesheet};
 use quorumscope_lab::scenario::Scenario;
 use quorumscope_view::View;
 use quorumscope_view::captions::Caption;
@@ -110,11 +107,7 @@ impl Frame {
         Self {
             background: cluster.background(view, None),
             nodes: cluster.nodes(&Highlights { named: step.named_nodes(), ..Highlights::default() }),
-            messages: cluster.messages(
-                view,
-                TrafficFrame { step: Some(step), ..TrafficFrame::at(run.cursor.time) },
-                &[],
-            ),
+            messages: cluster.messages(view, Self::traffic(page), &[]),
             table: logs::draw(view, &options, None, None),
             table_overlay: logs::moving(view, &options, None, run.cursor.time, Pace::Smooth),
             table_place,
@@ -122,6 +115,11 @@ impl Frame {
             table_size: options.space.size,
             cluster,
         }
+    }
+
+    pub(super) fn traffic(page: &Page) -> TrafficFrame<'_> {
+        let run = page.model.run();
+        TrafficFrame { step: Some(&run.narration.step), ..TrafficFrame::at(run.cursor.time) }
     }
 
     pub(super) fn of_size(page: &Page, size: Size) -> Self {
@@ -414,42 +412,4 @@ fn opening_logs_hold_a_write_of_each_client() {
             assert_eq!(table.matches(value).count(), view.nodes.len(), "{}: {table}", view.name);
         }
     }
-}
-
-/// The pictures that `index.html` shows while the module loads: the container query that selects each, and its size.
-///
-/// The layout depends on the shape of the window, so each covers a range of shapes. The last match wins.
-const STILLS: [(&str, f64, f64); 8] = [
-    ("(width > 0)", 820.0, 820.0),
-    ("(aspect-ratio >= 1.3)", 766.0, 580.0),
-    ("(aspect-ratio > 1.5)", 1101.0, 655.0),
-    ("(aspect-ratio > 1.9)", 978.0, 484.0),
-    ("(aspect-ratio > 2.3)", 1044.0, 409.0),
-    ("(height < 300px)", 836.0, 238.0),
-    ("(width < 500px)", 390.0, 454.0),
-    ("(width < 500px) and (height < 400px)", 390.0, 344.0),
-];
-
-/// `BLESS=1` redraws the pictures.
-#[test]
-fn still_images_are_up_to_date() {
-    let page = open_home_page(RAFT);
-    let mut css =
-        stylesheet() + "\n:host { container-type: size; }\nsvg { display: none; width: 100%; height: 100%; }\n";
-    let mut pictures = String::new();
-    for (number, (query, width, height)) in (1..).zip(STILLS) {
-        css += &format!(
-            "@container {query} {{ svg:nth-of-type(n) {{ display: none; }} svg:nth-of-type({number}) {{ display: block; }} }}\n"
-        );
-        let options = FrameOptions { width, height: Some(height), theme: Theme::Page, ..FrameOptions::default() };
-        let Frame { background, nodes, table, table_place, .. } = Frame::of_size(&page, Size { width, height });
-        let shapes = [background, nodes, vec![Shape::placed(table_place.from, 1.0, table)]].concat();
-        pictures += &still_image(shapes, &options, "A Raft cluster of five servers, and two clients");
-    }
-    let html = format!("<style>{css}</style>\n{pictures}");
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("still.html");
-    if std::env::var_os("BLESS").is_some() {
-        std::fs::write(&path, &html).unwrap();
-    }
-    assert!(std::fs::read_to_string(path).unwrap() == html, "still.html is stale; run this test with BLESS=1");
 }

@@ -88,6 +88,14 @@ impl Player {
         self.playback.mode != Mode::Continuous && self.has_steps()
     }
 
+    /// Everything that a frame can change during playback by steps. `None` during other playback, which always moves.
+    pub(crate) fn shown_moment(&self) -> Option<impl PartialEq + use<>> {
+        let run = self.run();
+        let texts = (run.narration.caption.clone(), self.announced.clone(), self.notice.clone());
+        let moment = (run.cursor.location(), run.narration.step.clone(), self.is_computing(), texts);
+        (self.playback.playing && self.plays_by_steps()).then_some(moment)
+    }
+
     /// Changes from continuous playback to steps, whose messages travel at the run's default speed.
     pub(crate) fn set_step_mode(&mut self, mode: Mode) {
         if self.playback.mode == Mode::Continuous {

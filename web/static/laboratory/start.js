@@ -68,23 +68,44 @@ function openPresenter() {
 }
 
 /**
- * Starting the page clears the body. Puts the still image back until the worker has opened the first screen's run,
- * and then repeats the click that the image has received.
+ * Resolves once an element matches `selector`.
+ * @param {string} selector
+ */
+function rendered(selector) {
+  return new Promise((resolve) => {
+    const check = () => {
+      if (!document.querySelector(selector)) return;
+      observer.disconnect();
+      resolve(undefined);
+    };
+    const observer = new MutationObserver(check);
+    observer.observe(document.body, { childList: true, subtree: true, attributeFilter: ["class"] });
+    check();
+  });
+}
+
+/**
+ * Starting the page clears the body. Puts the placeholder back until the first screen's run has opened and has moved to
+ * the time of the film, and then repeats the click that the placeholder has received.
  *
  * @param {HTMLElement} still
+ * @param {import("../shell/film.js").Film} film
  */
-function keepUntilRunning(still) {
-  const observer = new MutationObserver(() => {
-    if (!document.querySelector(".app:not(.starting)")) return;
-    observer.disconnect();
-    const focused = still.querySelector(":focus-visible")?.getAttribute("data-action");
-    still.remove();
-    /** @type {HTMLElement | null} */ (document.querySelector(`.home [data-action="${focused}"]`))?.focus();
-    const clicked = still.dataset.clicked && document.querySelector(`.home ${still.dataset.clicked}`);
-    if (clicked) clicked.dispatchEvent(new MouseEvent("click", { bubbles: true }));
-  });
-  observer.observe(document.body, { childList: true, subtree: true });
+async function keepUntilRunning(still, film) {
   document.body.append(still);
+  await rendered(".app:not(.starting)");
+  film.stop();
+  if (film.elapsed > 0) {
+    const detail = { name: "catch-up", value: String(Math.round(film.elapsed)) };
+    document.dispatchEvent(new CustomEvent("shell-command", { detail }));
+    // After a long update, Yew lets the browser paint before it renders.
+    await rendered(".app:is(.caught-up, :not(.at-home))");
+  }
+  const focused = still.querySelector(":focus-visible")?.getAttribute("data-action");
+  still.remove();
+  /** @type {HTMLElement | null} */ (document.querySelector(`.home [data-action="${focused}"]`))?.focus();
+  const clicked = still.dataset.clicked && document.querySelector(`.home ${still.dataset.clicked}`);
+  if (clicked) clicked.dispatchEvent(new MouseEvent("click", { bubbles: true }));
 }
 
 /**
@@ -117,8 +138,10 @@ export default async function () {
   const still = document.getElementById("still");
   // The placeholder only matches the first screen.
   if (location.hash.length > 1) still?.classList.add("elsewhere");
+  // The frame of a `<quorum-scope>` shares this file, but has no placeholder. index.html has already loaded the module.
+  const { film } = await import("./opening.js");
   await startApp(compileApp());
-  if (still) keepUntilRunning(still);
+  if (still) keepUntilRunning(still, film);
   openPresenter();
   watchFiles();
 }

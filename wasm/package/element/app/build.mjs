@@ -4,8 +4,8 @@
 import { cpSync, readFileSync, readdirSync, statSync, writeFileSync } from "node:fs";
 import { join, sep } from "node:path";
 
-/** A frame has no live view, trace files or scenario editor. */
-const UNUSED = /(presenter\.\w+|quorumscope_traces[\w.]+|codemirror\.js|editor\.js|theme\.js)$/;
+/** A frame has no placeholder, live view, trace files or scenario editor. */
+const UNUSED = /(presenter\.\w+|opening\.js|film\.js|quorumscope_traces[\w.]+|codemirror\.js|editor\.js|theme\.js)$/;
 
 const own = (name) => new URL(name, import.meta.url);
 const [page, out] = process.argv.slice(2);

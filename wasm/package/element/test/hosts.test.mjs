@@ -13,7 +13,7 @@ const policy = (scripts) =>
   `<meta http-equiv="Content-Security-Policy" content="default-src 'self'; script-src ${scripts}">${LOADER}`;
 const ownFiles = (page) => page.fetched.filter((path) => path.startsWith("/quorum-scope"));
 
-test("an off-screen figure downloads at most 15 KB, and a running figure 965 KB with brotli", async ({
+test("an off-screen figure downloads at most 15 KB, and a running figure 970 KB with brotli", async ({
   page,
   visit,
 }) => {
@@ -26,7 +26,7 @@ test("an off-screen figure downloads at most 15 KB, and a running figure 965 KB 
   await events(page, "end");
   const running = bytes(".br");
   console.log(`unseen: ${unseen} bytes uncompressed; running: ${running} bytes in brotli`);
-  expect(unseen <= 15_000 && running <= 965_000, ownFiles(page).join(" ")).toBeTruthy();
+  expect(unseen <= 15_000 && running <= 970_000, ownFiles(page).join(" ")).toBeTruthy();
 });
 
 test("loading and playing an element and a code block causes no layout shift", async ({ page, visit }) => {

@@ -1,8 +1,14 @@
 // Shared fixtures for the element tests: host pages and their observers.
 
-import { expect, test as base } from "../../../../tests/browser/fixtures.mjs";
+import { execFileSync } from "node:child_process";
+import { mkdtempSync, readFileSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { BINARY, DIST, expect, test as base } from "../../../../tests/browser/fixtures.mjs";
 
 export const LOADER = '<script src="/quorum-scope.js"></script>';
+export const HEAD =
+  '<meta name="viewport" content="width=device-width"><meta name="color-scheme" content="light dark">';
 export const SCENARIO = `# Text that markup likes to change: a < b && "c" -- *d*
 name = "A leader fails"
 nodes = 3
@@ -14,6 +20,7 @@ at = "600ms"
 crash = "leader"`;
 
 export const escaped = (text) => text.replaceAll("&", "&amp;").replaceAll("<", "&lt;");
+export const block = (text) => `<pre>#: quorum-scope ${escaped(text)}</pre>`;
 export const figureWith = (attributes = "") =>
   `<quorum-scope id="figure" ${attributes}><script type="application/toml">${SCENARIO}</script></quorum-scope>`;
 export const documentOf = (body, head = LOADER) =>
@@ -64,7 +71,31 @@ export const test = base.extend({
       site.files.set(path, documentOf(body, head));
       return page.goto(path);
     }),
+
+  /** Prepares a page with this body by `quorumscope embed`, and opens it. */
+  visitPrepared: ({ page, site }, use) =>
+    use((body, head = HEAD) => {
+      const dir = mkdtempSync(join(tmpdir(), "quorum-scope-"));
+      try {
+        writeFileSync(join(dir, "prepared.html"), documentOf(body, head));
+        execFileSync(BINARY, ["embed", dir, "--web-dir", DIST]);
+        const films = readdirSync(dir, { recursive: true }).filter((name) => name.startsWith("quorum-scope.films/"));
+        for (const name of ["prepared.html", "quorum-scope.css", ...films])
+          site.files.set(`/${name}`, readFileSync(join(dir, name)));
+      } finally {
+        rmSync(dir, { recursive: true });
+      }
+      return page.goto("/prepared.html", { waitUntil: "commit" });
+    }),
 });
+
+/** Holds the requests for `pattern`, and returns a function that releases them. */
+export async function hold(page, pattern) {
+  let release;
+  const released = new Promise((resolve) => (release = resolve));
+  await page.route(pattern, (route) => released.then(() => route.continue()));
+  return release;
+}
 
 /** Waits for `count` events of a type, and returns all of them. Fails on an unexpected error event. */
 export async function events(page, type, count = 1) {

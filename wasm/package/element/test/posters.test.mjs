@@ -1,15 +1,9 @@
 // Tests the pages that `quorumscope embed` has prepared: before the script, before the engine, and after both.
 
-import { execFileSync } from "node:child_process";
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
-import { BINARY, DIST, axe, expect, ignoreMessages, onScreens } from "../../../../tests/browser/fixtures.mjs";
-import { SCENARIO, documentOf, escaped, events, test as base } from "./pages.mjs";
+import { axe, expect, ignoreMessages, onScreens } from "../../../../tests/browser/fixtures.mjs";
+import { HEAD, SCENARIO, block, events, hold, test } from "./pages.mjs";
 
 const POLICY = `<meta http-equiv="Content-Security-Policy" content="default-src 'self'; script-src 'self' 'wasm-unsafe-eval'">`;
-const HEAD = '<meta name="viewport" content="width=device-width"><meta name="color-scheme" content="light dark">';
-const block = (text) => `<pre>#: quorum-scope ${escaped(text)}</pre>`;
 
 const SWITCH = `start=10ms
 #: switch Nodes: [3] | 5
@@ -23,31 +17,6 @@ node.n1.name = "<b>etcd-1"
 zones = { Dublin = ["n1", "n2"], Oregon = ["n3"] }
 #: poster 400ms
 #: 400ms See **the** [report](https://example.org/) on \`etcd\`.`;
-
-const test = base.extend({
-  /** Prepares a page with this body, and opens it. */
-  visitPrepared: ({ page, site }, use) =>
-    use((body, head = HEAD) => {
-      const dir = mkdtempSync(join(tmpdir(), "quorum-scope-"));
-      try {
-        writeFileSync(join(dir, "prepared.html"), documentOf(body, head));
-        execFileSync(BINARY, ["embed", dir, "--web-dir", DIST]);
-        for (const name of ["prepared.html", "quorum-scope.css"])
-          site.files.set(`/${name}`, readFileSync(join(dir, name)));
-      } finally {
-        rmSync(dir, { recursive: true });
-      }
-      return page.goto("/prepared.html", { waitUntil: "commit" });
-    }),
-});
-
-/** Holds the requests for `pattern`, and returns a function that releases them. */
-async function hold(page, pattern) {
-  let release;
-  const released = new Promise((resolve) => (release = resolve));
-  await page.route(pattern, (route) => released.then(() => route.continue()));
-  return release;
-}
 
 /** Returns the position of each figure and of its visible nodes, its picture and its caption. */
 async function appearance(page) {

@@ -38,7 +38,8 @@ test("each snippet shows the same scenario when it is pasted", async ({ page, vi
   }
   const pastes = [
     () => visit(`<pre>${escaped(texts.Markdown.split("\n").slice(1, -1).join("\n"))}</pre>`),
-    ...["HTML", "iframe", "reveal.js"].map((name) => () => visit(texts[name], "")),
+    ...["HTML", "reveal.js"].map((name) => () => visit(texts[name])),
+    () => visit(texts.iframe, ""),
     () => page.goto(texts.Notion),
   ];
   for (const paste of pastes) {

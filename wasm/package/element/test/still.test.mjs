@@ -26,6 +26,8 @@ onScreens([WIDE, LOW, ...PHONES], () => {
     const html = await (await fetch(site.url)).text();
     site.files.set("/still.html", html.replaceAll('shadowrootmode="closed"', 'shadowrootmode="open"'));
     const held = new Promise((resolve) => page.route("**/*.wasm", resolve));
+    // films.test.mjs compares the film, which would hide the still image.
+    await page.route("**/films/*", (route) => route.fulfill({ body: "" }));
     await page.goto("/still.html", { waitUntil: "domcontentloaded" });
     await page.getByText("Loading the laboratory").waitFor();
     await expect(page.locator("#not-there")).toBeHidden();

@@ -1,15 +1,18 @@
 //! Merges frames into one animated SVG.
 //!
-//! A sprite that persists across frames is written once. SMIL shows it during those frames and interpolates its motion.
-//! A renderer without SMIL draws the first frame.
+//! A sprite that persists across frames is written once. SMIL or a script shows it during those frames and
+//! interpolates its motion. Without them, a renderer draws the first frame.
 
-use super::svg::{LAYERS, Sprite, motion_attribute};
-use super::{FrameData, FrameOptions, svg_document};
-use crate::scene::geometry::FixedDecimal;
-use crate::shape::Motion;
+use super::svg::{self, LAYERS, Sprite, motion_attribute};
+use super::{FrameOptions, Theme, svg_document};
+use crate::scene::geometry::{FixedDecimal, Point};
+use crate::shape::{Motion, Shape};
 
 /// Real time between two frames, in milliseconds.
 pub const FRAME_MS: f64 = 100.0;
+
+/// The frames of the film that plays while an engine loads. They last 12 s, which is a download at 1.6 Mbit/s.
+pub const OPENING_FRAMES: usize = 121;
 
 /// The number of frames for which the last frame is held before the animation repeats.
 const HOLD_FRAMES: usize = 20;
@@ -29,6 +32,8 @@ struct Track {
 #[derive(Default)]
 pub struct Film {
     tracks: Vec<Track>,
+    /// The indices of all tracks, from back to front within each layer.
+    paint_order: Vec<usize>,
     /// The indices of the tracks that are visible in the latest frame.
     visible_tracks: Vec<usize>,
     frame_count: usize,
@@ -37,38 +42,68 @@ pub struct Film {
 }
 
 impl Film {
-    pub fn add_frame(&mut self, frame: &FrameData<'_>, options: &FrameOptions) {
+    /// Appends a frame. Each shape comes with the upper left corner of its panel.
+    pub fn add_frame(&mut self, shapes: Vec<(Point, Shape)>, theme: Theme) {
         let mut previous_tracks = core::mem::take(&mut self.visible_tracks);
-        for sprite in frame.sprites(options) {
+        // The position in `paint_order` after the tracks of this frame so far. A new track goes there, so that it
+        // does not cover what a still image would paint after it.
+        let mut position = 0;
+        for sprite in svg::sprites(shapes, theme) {
             let is_same = |other: &Sprite| other.key == sprite.key && other.markup == sprite.markup;
             let motion = sprite.motion;
             let track = match previous_tracks.iter().position(|track| is_same(&self.tracks[*track].sprite)) {
                 Some(index) => previous_tracks.remove(index),
                 None => {
                     self.estimated_bytes += sprite.markup.len() + TRACK_BYTES;
+                    self.paint_order.insert(position, self.tracks.len());
                     self.tracks.push(Track { sprite, first_frame: self.frame_count, motions: Vec::new() });
                     self.tracks.len() - 1
                 }
             };
-            self.estimated_bytes += FRAME_BYTES;
+            position +=
+                self.paint_order[position..].iter().position(|other| *other == track).map_or(0, |index| index + 1);
+            if motion != Motion::Rest {
+                self.estimated_bytes += FRAME_BYTES;
+            }
             self.tracks[track].motions.push(motion);
             self.visible_tracks.push(track);
         }
         self.frame_count += 1;
     }
 
+    /// Returns a document that repeats the animation by itself. `label` is its accessible name.
+    #[must_use]
     pub fn svg(&self, options: &FrameOptions, label: &str) -> String {
+        self.document(options, label, &|track| {
+            [">", &self.visibility_animation(track), &self.motion_animation(track)].concat()
+        })
+    }
+
+    /// Returns a document that `web/static/shell/film.js` plays once. Each track is a group with `data-frames`, its first
+    /// frame and the one after its last. If it moves, `data-values` has the value of `data-motion` in each of them.
+    #[must_use]
+    pub fn scripted_svg(&self, options: &FrameOptions, label: &str) -> String {
+        self.document(options, label, &|Track { first_frame, motions, .. }| {
+            let mut attributes = format!(" data-frames=\"{first_frame} {}\"", first_frame + motions.len());
+            let values: Vec<_> = motions.iter().copied().filter_map(smil_attribute).map(|(_, value)| value).collect();
+            if let Some((name, first_value)) = smil_attribute(motions[0])
+                && values.iter().any(|value| *value != first_value)
+            {
+                attributes += &format!(" data-motion=\"{name}\" data-values=\"{}\"", values.join(";"));
+            }
+            attributes + ">"
+        })
+    }
+
+    /// `animate` returns the markup between a track's fixed attributes and its sprite.
+    fn document(&self, options: &FrameOptions, label: &str, animate: &dyn Fn(&Track) -> String) -> String {
         let mut body = String::new();
         for layer in LAYERS {
-            for track in self.tracks.iter().filter(|track| track.sprite.layer == layer) {
+            let tracks = self.paint_order.iter().map(|track| &self.tracks[*track]);
+            for track in tracks.filter(|track| track.sprite.layer == layer) {
                 let hidden = if track.first_frame > 0 { " display=\"none\"" } else { "" };
-                body.extend(["<g", hidden, &motion_attribute(track.sprite.motion), ">"]);
-                body.extend([
-                    &self.visibility_animation(track),
-                    &self.motion_animation(track),
-                    &track.sprite.markup,
-                    "</g>",
-                ]);
+                let motion = motion_attribute(track.sprite.motion);
+                body.extend(["<g", hidden, &motion, &animate(track), &track.sprite.markup, "</g>"]);
             }
         }
         svg_document(options, label, &body)

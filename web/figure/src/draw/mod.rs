@@ -26,6 +26,7 @@ pub mod names;
 mod names_tests;
 pub mod node;
 mod node_set;
+mod patch;
 mod ring;
 pub mod round;
 mod round_margin;
@@ -53,10 +54,12 @@ use quorumscope_view::chart::Chart;
 use quorumscope_view::lanes::Lanes;
 use strum::{EnumString, IntoStaticStr};
 
-pub(crate) use film::{FRAME_MS, Film};
+pub use film::{FRAME_MS, Film, OPENING_FRAMES};
 use logs::TableOptions;
+pub(crate) use patch::Shown;
+pub use patch::{Child, Patch};
 pub(crate) use ring::RingInputs;
-use svg::{Sprite, escape};
+use svg::escape;
 pub use theme::{Theme, stylesheet};
 
 use crate::Error;
@@ -224,7 +227,16 @@ pub(crate) struct FrameData<'a> {
 impl FrameData<'_> {
     /// Renders this frame as a static SVG document.
     pub fn svg(&self, options: &FrameOptions) -> String {
-        let body = svg::layered_markup(&self.sprites(options));
+        still_image(self.shapes(options), options, &self.label(options))
+    }
+
+    /// Returns the differences between this frame and the one that is `shown`, which it replaces.
+    pub fn patch(&self, shown: &mut Shown, options: &FrameOptions) -> Patch {
+        shown.update(svg_document(options, "", ""), self.label(options), self.shapes(options), options.theme)
+    }
+
+    /// The picture's accessible name.
+    fn label(&self, options: &FrameOptions) -> String {
         let mut label = format!("{} at {}", self.view.name, self.clock_text());
         // The description needs no positions, so spare the search for space for the names.
         let participants = Participants { names: Names::default(), ..self.ring_inputs.details.participants(self.view) };
@@ -233,29 +245,30 @@ impl FrameData<'_> {
             label += ". ";
             label += &node.label();
         }
-        svg_document(options, &label, &body)
+        label
     }
 
     fn clock_text(&self) -> String {
         format!("{} ms", FixedDecimal(self.time.0 / 1_000.0, 0))
     }
 
-    fn sprites(&self, options: &FrameOptions) -> Vec<Sprite> {
+    /// The top-level shapes, each with the upper left corner of its panel.
+    pub fn shapes(&self, options: &FrameOptions) -> Vec<(Point, Shape)> {
         let figure_size = options.size();
         let mut corner = Point::default();
         let background = Shape::rect(corner, (figure_size.width, figure_size.height), 0.0, fill(BACKGROUND))
             .on_layer(Layer::Background);
-        let mut sprites: Vec<Sprite> = svg::sprites(vec![background], corner, options.theme).collect();
+        let mut placed = vec![(corner, background)];
         for (panel, size) in options.panel_sizes() {
             let mut shapes = self.draw_panel(panel, size, options);
             if corner.y > 0.0 {
                 let separator = Shape::line(Point::new(0.0, 0.5), Point::new(size.width, 0.5), stroke(LINE, 0.6));
                 shapes.push(separator.on_layer(Layer::Background));
             }
-            sprites.extend(svg::sprites(shapes, corner, options.theme));
+            placed.extend(shapes.into_iter().map(|shape| (corner, shape)));
             corner.y += size.height;
         }
-        sprites
+        placed
     }
 
     fn draw_panel(&self, panel: Panel, size: Size, options: &FrameOptions) -> Vec<Shape> {
@@ -278,11 +291,10 @@ impl FrameData<'_> {
     }
 }
 
-/// Renders `shapes` as a static SVG document. `label` is its accessible name.
+/// Renders `shapes`, each with the corner of its panel, as a static SVG document. `label` is its accessible name.
 #[must_use]
-pub fn still_image(shapes: Vec<Shape>, options: &FrameOptions, label: &str) -> String {
-    let sprites: Vec<Sprite> = svg::sprites(shapes, Point::default(), options.theme).collect();
-    svg_document(options, label, &svg::layered_markup(&sprites))
+pub fn still_image(shapes: Vec<(Point, Shape)>, options: &FrameOptions, label: &str) -> String {
+    svg_document(options, label, &svg::layered_markup(&svg::sprites(shapes, options.theme)))
 }
 
 fn svg_document(options: &FrameOptions, label: &str, body: &str) -> String {

@@ -1,7 +1,7 @@
 //! Serialises shapes to SVG.
 //!
 //! Each top-level shape becomes a sprite: fixed markup and at most one animated value, so that `film` can merge the
-//! sprites of many frames. All text passes through [`escape`].
+//! sprites of many frames, and `patch` can keep their elements. All text passes through [`escape`].
 
 use super::theme::{MONO, Theme};
 use crate::scene::geometry::Point;
@@ -18,15 +18,27 @@ pub(super) struct Sprite {
     pub motion: Motion,
 }
 
-/// The sprites of a panel whose upper left corner is at `origin`.
-pub(super) fn sprites(shapes: Vec<Shape>, origin: Point, theme: Theme) -> impl Iterator<Item = Sprite> {
-    shapes.into_iter().filter_map(move |shape| {
-        let layer = shape.layer;
-        let motion = shape.motion;
-        let key = shape.interaction.as_ref().and_then(|interaction| interaction.key.clone());
-        let markup = markup(&Shape::placed(origin, 1.0, vec![shape.with_motion(Motion::Rest)]), theme);
-        if markup.is_empty() { None } else { Some(Sprite { layer, key, markup, motion }) }
-    })
+/// The sprites of the visible `shapes`. Each shape comes with the upper left corner of its panel.
+pub(super) fn sprites(shapes: Vec<(Point, Shape)>, theme: Theme) -> Vec<Sprite> {
+    let mut sprites = Vec::new();
+    for (origin, mut shape) in shapes {
+        let motion = core::mem::replace(&mut shape.motion, Motion::Rest);
+        let markup = sprite_markup(&shape, origin, theme);
+        if !markup.is_empty() {
+            let key = shape.interaction.and_then(|interaction| interaction.key);
+            sprites.push(Sprite { layer: shape.layer, key, markup, motion });
+        }
+    }
+    sprites
+}
+
+/// The markup of a top-level shape whose panel is at `origin`, or an empty string if the shape is invisible.
+pub(super) fn sprite_markup(shape: &Shape, origin: Point, theme: Theme) -> String {
+    let markup = markup(shape, theme);
+    if markup.is_empty() || origin == Point::default() {
+        return markup;
+    }
+    format!("<g transform=\"translate({origin})\">{markup}</g>")
 }
 
 /// The markup of one frame's sprites, from back to front.

@@ -273,7 +273,7 @@ fn to_svg(shapes: Vec<Shape>, height: f64, description: &str) -> String {
         theme: Theme::App,
         ..FrameOptions::default()
     };
-    still_image(shapes, &options, description)
+    still_image(shapes.into_iter().map(|shape| (Point::default(), shape)).collect(), &options, description)
 }
 
 #[cfg(test)]

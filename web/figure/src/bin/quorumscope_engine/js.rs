@@ -5,8 +5,10 @@
 
 use js_sys::{Array, Object, Reflect};
 use quorumscope_core::types::{NodeId, Time};
+use quorumscope_figure::draw::{Child, Patch};
 use quorumscope_figure::rich_text::{self, Span};
 use quorumscope_figure::scene::{motion::Pace, ring};
+use quorumscope_figure::shape::Motion;
 use quorumscope_figure::{Control, Error, Event, EventKind, FrameOptions, Overrides, Panel, Script, Theme, read_time};
 use quorumscope_view::view_model::RingStyle;
 use wasm_bindgen::prelude::*;
@@ -75,6 +77,32 @@ impl Figure {
         Ok(self.inner.frame(time_from_millis(at), &read_frame_options(options)?))
     }
 
+    /// Renders the frame at `at` as its differences from the previous call's: `{document?, label, children, motions}`.
+    /// A child is its index in that frame, or its markup. `motions` has `[index, attribute, value]` for those that move.
+    pub fn patch(&mut self, at: f64, options: &JsValue) -> Result<JsValue, ThrownError> {
+        let Patch { document, label, children } = self.inner.patch(time_from_millis(at), &read_frame_options(options)?);
+        let sources = Array::new();
+        let motions = Array::new();
+        for child in children {
+            match child {
+                Child::New(markup) => sources.push(&markup.into()),
+                Child::Kept(index, motion) => {
+                    if let Some((name, value)) = motion.and_then(Motion::attribute) {
+                        motions.push(&Array::of3(&index.into(), &name.into(), &value.into()));
+                    }
+                    sources.push(&index.into())
+                }
+            };
+        }
+        let fields = [
+            ("document", document.into()),
+            ("label", label.into()),
+            ("children", sources.into()),
+            ("motions", motions.into()),
+        ];
+        Ok(js_object(&fields))
+    }
+
     /// Adds one frame to an animated SVG. Call it repeatedly until it returns the document.
     pub fn animation(&mut self, from: f64, to: f64, options: &JsValue) -> Result<Option<String>, ThrownError> {
         Ok(self.inner.animation(time_from_millis(from), time_from_millis(to), &read_frame_options(options)?)?)
@@ -104,7 +132,7 @@ impl Figure {
     /// the kind `caption` is rich text, for `spans`. The others quote users' data, and are plain text.
     pub fn marks(&self) -> Array {
         let events = self.inner.events().iter().filter(|event| !matches!(event.kind, EventKind::Commit(..)));
-        let mut marks: Vec<_> = events.map(|event| (event.at, kind_name(event), event.text.as_str())).collect();
+        let mut marks: Vec<_> = events.map(|event| (event.at, event.kind.name(), event.text.as_str())).collect();
         for (at, text) in &self.inner.script().captions {
             let position = marks.partition_point(|(mark_at, ..)| mark_at <= at);
             marks.insert(position, (*at, "caption", text));
@@ -211,16 +239,6 @@ impl From<ThrownError> for JsValue {
     }
 }
 
-fn kind_name(event: &Event) -> &'static str {
-    match event.kind {
-        EventKind::Election(_) => "election",
-        EventKind::Commit(..) => "commit",
-        EventKind::Violation(_) => "violation",
-        EventKind::Fault => "fault",
-        EventKind::Change => "change",
-    }
-}
-
 fn event_object(event: &Event) -> JsValue {
     let (term, index, property) = match &event.kind {
         EventKind::Election(term) => (Some(term), None, None),
@@ -229,7 +247,7 @@ fn event_object(event: &Event) -> JsValue {
         EventKind::Fault | EventKind::Change => (None, None, None),
     };
     js_object(&[
-        ("type", kind_name(event).into()),
+        ("type", event.kind.name().into()),
         ("at", to_millis(event.at).into()),
         ("text", event.text.as_str().into()),
         ("node", event.node.map(|node| node.to_string()).into()),
