@@ -3,25 +3,18 @@
 //! Exit codes: 0, success; 1, an expectation or a property failed; 2, invalid input; 3, environment error; 4,
 //! *undecided* (nothing failed, but a check did not run or did not finish).
 
-mod challenge;
 mod completions;
-mod embed;
 mod explore;
 mod extras;
-mod figure;
 mod help;
 mod incidents;
 mod judge_logs;
-mod lesson;
 mod model_check;
 mod native;
 #[cfg(feature = "nats")]
 mod nats;
-mod operator;
 mod reference;
 mod relay;
-mod run;
-mod scenario;
 mod show;
 #[cfg(test)]
 mod tests;
@@ -30,8 +23,10 @@ mod trace;
 use std::process::ExitCode;
 
 use clap::{CommandFactory as _, Parser, Subcommand};
+use quorumscope_author::{HELP_FOOTER, challenge, embed, figure, lesson, run};
 use quorumscope_cli_common::{connection, failure, input, parallel, report, runtime, table};
-use quorumscope_serve::{number, page, process, serve, usage};
+use quorumscope_cli_system::{number, usage};
+use quorumscope_serve::{page, process, serve};
 
 use extras::{analyze, federation, test, watch};
 
@@ -45,16 +40,6 @@ const EXAMPLES: &str = "Examples:
   quorumscope explore --protocol raft --seeds 0..20";
 
 const ANALYZER_EXAMPLE: &str = if cfg!(feature = "analyzer") { "\n  quorumscope analyze etcd-slow-disk" } else { "" };
-
-/// The end of `--help`.
-const HELP_FOOTER: &str = "Run `quorumscope help COMMAND` for the options and examples of a command.
-
-Exit codes:
-  0  success
-  1  an expectation or a property failed
-  2  invalid input
-  3  environment error, such as a file that cannot be written
-  4  undecided: nothing failed, but a check did not run or did not finish";
 
 /// A laboratory for consensus protocols
 #[derive(Debug, Parser)]
@@ -115,7 +100,10 @@ fn main() -> ExitCode {
         Command::Watch(arguments) => watch::run(arguments),
         Command::Trace(arguments) => trace::run(arguments),
         Command::Figure(arguments) => figure::run(arguments),
-        Command::Embed(arguments) => embed::run(arguments),
+        Command::Embed(arguments) => {
+            let read = |name: &str| page::from_dir_or_default(None).bytes(name);
+            embed::run(arguments, &embed::Assets { read: &read, remedy: page::NO_PAGE_HINT })
+        }
         Command::Lesson(arguments) => lesson::run(arguments),
         Command::Challenge(arguments) => challenge::run(arguments),
         Command::JudgeLogs(arguments) => judge_logs::run(arguments),

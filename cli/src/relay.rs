@@ -38,7 +38,7 @@ pub struct Arguments {
     /// Form one logical relay with all relays that use this NATS server and the same token
     #[arg(long, value_name = "URL", hide = !cfg!(feature = "nats"))]
     nats: Option<String>,
-    /// Directory of the built page [default: the page embedded in the binary, or else dist]
+    /// Directory of the built page [default: the files that came with this command, or else dist]
     #[arg(long, value_name = "DIR")]
     web_dir: Option<PathBuf>,
     /// Additional host name to accept, besides localhost and IP addresses; may be repeated

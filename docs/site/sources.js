@@ -1,6 +1,15 @@
 // Helpers for reading repository files and the code blocks in Markdown files.
 import { execFileSync } from "node:child_process";
-import { mkdtempSync, readFileSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import {
+  chmodSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  readdirSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
@@ -9,6 +18,19 @@ export const root = fileURLToPath(new URL("../..", import.meta.url));
 export const binary = process.env.QUORUMSCOPE_BIN ?? join(root, "target/debug/quorumscope");
 
 export const read = (path) => readFileSync(join(root, path), "utf8");
+
+/** The environment in which `npx` fails for a command that is not installed, instead of asking the registry. */
+export const OFFLINE_NPX = { npm_config_offline: "true", npm_config_yes: "false" };
+
+/** Links the command of the package in `project`'s node_modules, as `npm install` does. */
+export function linkCommand(project) {
+  const modules = join(project, "node_modules");
+  const { bin } = JSON.parse(readFileSync(join(modules, "quorumscope/package.json")));
+  const script = join(modules, "quorumscope", bin.quorumscope);
+  chmodSync(script, 0o755);
+  mkdirSync(join(modules, ".bin"));
+  symlinkSync(script, join(modules, ".bin/quorumscope"));
+}
 
 /** Imports a script of the page. It becomes a data URL because Node would treat the `.js` file as CommonJS. */
 export const importScript = (path) => import(`data:text/javascript,${encodeURIComponent(read(path))}`);

@@ -1,10 +1,11 @@
 #!/bin/sh
 # Stands in for cargo in run.test.mjs, which provides modules and a binary that are already compiled.
 # Each build waits for a file with its name in $GATES, and fails with that file's text if it has any.
+# Only a build of all pages has the engine of the figures.
 case "$*" in
-*"--profile dev"*--bins) build=dev-pages ;;
+*"--profile dev"*quorumscope_engine*) build=dev-pages ;;
 *"--profile dev"*) build=dev-laboratory ;;
-*"--profile wasm-page"*--bins) build=release-pages ;;
+*"--profile wasm-page"*quorumscope_engine*) build=release-pages ;;
 *"--profile wasm-page"*) build=release-laboratory ;;
 *) build=server ;;
 esac

@@ -52,7 +52,7 @@ test("every image has a recipe", () => {
 
 // The guide to figures shows the command of each SVG figure and animation.
 const GUIDE = "docs/how-to/figures.md";
-for (const command of captures(GUIDE, /^quorumscope (figure .*)$/gm)) {
+for (const command of captures(GUIDE, /^npx quorumscope (figure .*)$/gm)) {
   const [, file] = command.split(" --out ");
   if (!read(GUIDE).includes(`](../images/${file})`)) continue;
   redrawn.push(join(IMAGES, file));

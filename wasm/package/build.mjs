@@ -2,7 +2,7 @@
 // Called by `cargo xtask package`.
 import { execFileSync, spawnSync } from "node:child_process";
 import { createHash } from "node:crypto";
-import { readFileSync, readdirSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { chmodSync, readFileSync, readdirSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { basename, dirname, join, resolve } from "node:path";
 import { fileURLToPath } from "node:url";
@@ -26,6 +26,8 @@ const { version, repository } = crates.find(({ name }) => name === "quorumscope-
 const sources = new Map([[MODULE, "wasm/"]]);
 for (const end of [".js", "_bg.wasm", "_pbft.js", "_pbft_bg.wasm"])
   sources.set(`tab/quorumscope_tab${end}`, "web/tab/");
+
+for (const name of ["command.js", "command_bg.wasm"]) sources.set(name, "cli/author/");
 
 function put(name, source, text) {
   writeFileSync(join(folder, name), text);
@@ -56,7 +58,7 @@ function types() {
 
 /** Collects the licences of the crates linked into the wasm modules, and deduplicates identical texts. */
 function notices() {
-  const tree = `tree --locked -p quorumscope-wasm -p quorumscope-web -p quorumscope-tab --target ${TARGET} -e normal,no-proc-macro`;
+  const tree = `tree --locked -p quorumscope-wasm -p quorumscope-web -p quorumscope-tab -p quorumscope-author --target ${TARGET} -e normal,no-proc-macro`;
   const linked = new Set(output("cargo", `${tree} --prefix none`).match(/^\S+ \S+/gm));
   const users = new Map();
   for (const crate of crates.filter(({ name, version, source }) => source && linked.has(`${name} v${version}`))) {
@@ -95,11 +97,19 @@ function provenance() {
 const entries = ["index", "start", "workerd", "edge"].map((name) => `wasm/package/src/${name}.js`);
 const tab = ["join", "worker", "worker-raft", "worker-pbft", "disk"].map((name) => `web/static/tab/${name}.js`);
 for (const path of [...tab, "wasm/package/src/join.d.ts"]) put(`tab/${basename(path)}`, path, read(root, path));
-for (const path of [...entries, "wasm/package/README.md", "CHANGELOG.md", "LICENSE-MIT", "LICENSE-APACHE"]) {
+for (const path of [
+  ...entries,
+  "wasm/package/cli.js",
+  "wasm/package/README.md",
+  "CHANGELOG.md",
+  "LICENSE-MIT",
+  "LICENSE-APACHE",
+]) {
   put(basename(path), path, read(root, path));
 }
 const manifest = JSON.parse(read(root, "wasm/package/package.json"));
 put("package.json", "wasm/package/package.json", json({ ...manifest, version, repository }));
+chmodSync(join(folder, "cli.js"), 0o755);
 scripts();
 types();
 notices();

@@ -10,7 +10,8 @@ use anyhow::Result;
 use std::path::Path;
 use std::process::Command;
 
-const ENGINE: &str = "quorumscope_engine.wasm";
+/// The wasm module that runs the figures.
+pub const ENGINE: &str = "quorumscope_engine";
 
 /// Writes the loader, the player, the engine from `modules` and the standalone script into `out`.
 pub fn build(modules: &Path, out: &Path) -> Result<()> {
@@ -32,7 +33,7 @@ fn bundle_command(modules: &Path, out: &Path) -> Result<Command> {
     tools::install_npm_packages()?;
     let bindings_dir = modules.join("element");
     let bindgen = Bindgen { omit_default_module_path: true, ..Bindgen::default() };
-    bindgen.generate(&modules.join(ENGINE), "engine", &bindings_dir)?;
+    bindgen.generate(&modules.join(ENGINE).with_extension("wasm"), "engine", &bindings_dir)?;
     let mut command = Command::new("node");
     command.arg(package::sources().join("element/build.mjs")).arg(bindings_dir).arg(out);
     Ok(command)

@@ -214,6 +214,7 @@ fn clippy_wasm() -> Result<()> {
         "quorumscope-core",
         "quorumscope-lab",
         "quorumscope-figure",
+        "quorumscope-author",
         "quorumscope-wasm",
         "quorumscope-web",
         "quorumscope-analysis-page",

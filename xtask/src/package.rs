@@ -1,6 +1,6 @@
 //! Builds and tests the npm package.
 //!
-//! `target/package` holds the publishable package: the wasm module, the bindings and type declarations from
+//! `target/package` holds the publishable package: the wasm modules, the bindings and type declarations from
 //! `wasm-bindgen`, and the files that `wasm/package/build.mjs` adds. Its version is the workspace's. This module does
 //! not publish. Read next: `events.rs`, which benchmarks the package.
 
@@ -40,6 +40,7 @@ pub fn build() -> Result<()> {
     paths::create_empty_dir(&dir)?;
     let bindgen = Bindgen { typescript: true, omit_default_module_path: true, ..Bindgen::default() };
     bindgen.generate(&module, "quorumscope", &dir)?;
+    Bindgen::default().generate(&page::compile_command()?, "command", &dir)?;
     page::bind_tabs(&modules, page::Build::Release, &dir)?;
     element::package(&modules, &dir)?;
     page::build_embedded_app(&modules, &dir)?;
@@ -50,9 +51,8 @@ pub fn build() -> Result<()> {
 
 /// Builds the package and runs the named rows of `docs/reference/embed-matrix.md`, or all.
 pub fn test_embed_matrix(names: &[String]) -> Result<()> {
-    page::with_server(build)?;
-    let mut command = Command::new("node");
-    paths::run(command.arg(sources().join("matrix/run.mjs")).args(names).env("QUORUMSCOPE_BIN", paths::binary()))
+    build()?;
+    paths::run(Command::new("node").arg(sources().join("matrix/run.mjs")).args(names))
 }
 
 /// Builds the package and runs its tests in Node, importing it by name as a user would.

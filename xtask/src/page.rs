@@ -20,6 +20,10 @@ const STATIC_DIRS: [&str; 3] = ["web/static", "extras/analyzer/page/static", "ex
 
 /// The wasm module of the main page.
 const PAGE: &str = "quorumscope_web";
+const PAGE_BIN: &str = "quorumscope-web";
+
+/// The wasm module of `npx quorumscope`, which is not part of the page.
+const COMMAND: &str = "quorumscope_command";
 
 /// The wasm module for trace files, which is loaded on first use.
 pub const TRACES: &str = "quorumscope_traces";
@@ -57,13 +61,18 @@ pub enum Build {
     Release,
 }
 
-/// Compiles all wasm modules and returns their directory.
+/// Compiles all wasm modules of the page and returns their directory.
 pub fn compile(build: Build) -> Result<PathBuf> {
-    compile_only(build, &["--bins"])
+    compile_only(build, &[&[PAGE_BIN, TRACES, ANALYSIS, MAP, element::ENGINE][..], &TABS].concat())
 }
 
-/// Compiles `targets`. Always selects all packages, so that feature unification is stable and libraries compile once.
-fn compile_only(build: Build, targets: &[&str]) -> Result<PathBuf> {
+/// Compiles the module of the npm package's command, and returns its path. It shares its libraries with the page.
+pub fn compile_command() -> Result<PathBuf> {
+    Ok(compile_only(Build::Release, &[COMMAND])?.join(COMMAND).with_extension("wasm"))
+}
+
+/// Compiles `binaries`. Always selects all packages, so that feature unification is stable and libraries compile once.
+fn compile_only(build: Build, binaries: &[&str]) -> Result<PathBuf> {
     let (profile, dir) = match build {
         Build::Dev => ("dev", "debug"),
         Build::Release => ("wasm-page", "wasm-page"),
@@ -73,10 +82,10 @@ fn compile_only(build: Build, targets: &[&str]) -> Result<PathBuf> {
     if build == Build::Release {
         command.args(["--config", SIZE_OPTIONS]);
     }
-    for package in ["web", "analysis-page", "figure", "federation-lab", "tab"] {
+    for package in ["web", "analysis-page", "figure", "federation-lab", "tab", "author"] {
         command.args(["-p", &format!("quorumscope-{package}")]);
     }
-    paths::run(command.args(targets))?;
+    paths::run(command.args(binaries.iter().flat_map(|name| ["--bin", name])))?;
     Ok(paths::target().join(wasm).join(dir))
 }
 
@@ -127,11 +136,11 @@ pub fn build_into(build: Build, out: &Path) -> Result<()> {
 /// An optimised build also has `tab.html`, because a class needs it from the start.
 pub fn build_laboratory(build: Build, out: &Path) -> Result<()> {
     let with_tab = build == Build::Release;
-    let mut targets = vec!["--bin", "quorumscope-web"];
+    let mut binaries = vec![PAGE_BIN];
     if with_tab {
-        targets.extend(TABS.into_iter().flat_map(|name| ["--bin", name]));
+        binaries.extend(TABS);
     }
-    let modules = compile_only(build, &targets)?;
+    let modules = compile_only(build, &binaries)?;
     let staging = stage_laboratory(&modules, build, out)?;
     if with_tab {
         copy_static(&staging, |file| file.ends_with("tab.html"))?;
@@ -162,7 +171,7 @@ fn stage_laboratory(modules: &Path, build: Build, out: &Path) -> Result<PathBuf>
     // The page fetches a rule's witness scenario if its own search finds no failing run.
     paths::copy_files(&paths::root().join("scenarios/witness"), &staging.join("laboratory/witness"), |_| true)?;
     handlers::extract(&staging.join(CODE))?;
-    bind(&modules.join("quorumscope-web.wasm"), PAGE, build, &staging.join("laboratory"))?;
+    bind(&modules.join(PAGE_BIN).with_extension("wasm"), PAGE, build, &staging.join("laboratory"))?;
     Ok(staging)
 }
 

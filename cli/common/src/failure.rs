@@ -4,6 +4,8 @@ use std::io;
 use std::path::Path;
 use std::process::ExitCode;
 
+use quorumscope_cli_system::os;
+#[cfg(not(target_family = "wasm"))]
 use quorumscope_serve::serve::ServeError;
 
 const EXIT_INVALID_INPUT: u8 = 2;
@@ -57,11 +59,12 @@ impl Failure {
 
     /// Prints the message to standard error and returns the exit code.
     pub fn report(&self) -> ExitCode {
-        eprintln!("quorumscope: {}", self.message.replace('\n', "; "));
+        os::print_error(&format!("quorumscope: {}", self.message.replace('\n', "; ")));
         ExitCode::from(self.code)
     }
 }
 
+#[cfg(not(target_family = "wasm"))]
 impl From<ServeError> for Failure {
     fn from(error: ServeError) -> Self {
         Self::with_code(error.code(), error.to_string())

@@ -1,10 +1,10 @@
 //! Reads the inputs of a simulation: seeds and scenario files.
 
-use std::fs::File;
 use std::io::Read as _;
 use std::ops::Range;
 use std::path::Path;
 
+use quorumscope_cli_system::os::File;
 use quorumscope_lab::scenario::{MAX_DOCUMENT_BYTES, Scenario};
 
 use crate::failure::Failure;

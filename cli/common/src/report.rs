@@ -3,9 +3,10 @@
 //! The JSON shapes are contracts: fields are added, never renamed.
 
 use std::collections::BTreeMap;
-use std::io::{self, Write as _};
+use std::io;
 use std::process::ExitCode;
 
+use quorumscope_cli_system::os;
 use quorumscope_core::record::Names;
 use quorumscope_core::types::{Digest, Time};
 use quorumscope_lab::check::property::BROKEN_INVARIANT;
@@ -177,8 +178,7 @@ pub fn print(text: &str) -> Result<(), Failure> {
 
 /// Writes to standard output and flushes. Returns `false` on a broken pipe.
 pub fn write_stdout(bytes: &[u8]) -> Result<bool, Failure> {
-    let mut output = io::stdout().lock();
-    match output.write_all(bytes).and_then(|()| output.flush()) {
+    match os::write_stdout(bytes) {
         Ok(()) => Ok(true),
         Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(false),
         Err(error) => Err(Failure::environment(format!("standard output: {error}"))),

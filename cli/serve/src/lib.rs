@@ -3,8 +3,6 @@
 //! This crate does not depend on the simulator, the analyzer or NATS, so `./run` starts native nodes before those are
 //! compiled. Start with [`serve`].
 
-pub mod number;
 pub mod page;
 pub mod process;
 pub mod serve;
-pub mod usage;

@@ -3,8 +3,8 @@
 use std::process::ExitCode;
 
 use clap::{Args as _, Command};
+use quorumscope_cli_system::{number, usage};
 use quorumscope_serve::serve::{self, Serve};
-use quorumscope_serve::{number, usage};
 
 fn main() -> ExitCode {
     let program = Serve::augment_args(Command::new("serve").bin_name("quorumscope serve"));

@@ -15,6 +15,7 @@ use std::sync::Arc;
 
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use futures_util::FutureExt as _;
+use quorumscope_cli_system::number::integer;
 use quorumscope_core::protocols::raft::{AllOn, Config, Profile, SnapshotConfig};
 use quorumscope_core::types::{NodeId, TimeDelta};
 use quorumscope_relay::{
@@ -23,7 +24,6 @@ use quorumscope_relay::{
 use quorumscope_server::config::{self, ConfigError, NodeConfig, ProtocolKind};
 use quorumscope_server::{Daemon, EntropyError, Host, HostError, HostSettings, Presenter, ROOM, Tabs, random_token};
 
-use crate::number::integer;
 use crate::page::{self, NO_PAGE_HINT};
 use crate::process::{MAX_CONNECTIONS, raise_file_limit, shutdown_signal};
 
@@ -81,7 +81,7 @@ pub struct Serve {
     /// Show the cluster whose nodes connect with the token in this file, such as your own application's
     #[arg(long, value_name = "FILE", conflicts_with_all = ["protocol", "nodes", "spares", "profile", "data", "watch"])]
     watch_token_file: Option<PathBuf>,
-    /// Directory of the built page [default: the page embedded in the binary, or else dist]
+    /// Directory of the built page [default: the files that came with this command, or else dist]
     #[arg(long, value_name = "DIR")]
     web_dir: Option<PathBuf>,
     /// Additional host name to accept from browsers, besides localhost and IP addresses; may be repeated

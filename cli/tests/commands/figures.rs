@@ -61,7 +61,7 @@ fn documented_figures_are_up_to_date() {
     let read_doc = |name: &str| fs::read_to_string(docs.join(name)).expect(name);
     let page = read_doc("how-to/figures.md");
     let mut compared_figures = 0;
-    for command in page.lines().filter_map(|line| line.strip_prefix("quorumscope figure ")) {
+    for command in page.lines().filter_map(|line| line.strip_prefix("npx quorumscope figure ")) {
         let (arguments, file) = command.split_once(" --out ").expect("the command names a file");
         let svg = render_figure(arguments);
         if page.contains(&format!("](../images/{file})")) {

@@ -18,6 +18,7 @@ mod figures;
 mod install;
 mod json;
 mod judge_logs;
+mod npm_package;
 mod properties;
 mod retire;
 use quorumscope_testing::sweep;

@@ -107,8 +107,14 @@ fn summary_tells_the_point_of_a_scenario() {
 /// The client's only attempt goes to the crashed leader.
 #[test]
 fn client_that_gives_up_is_not_a_liveness_failure() {
-    let printed = run_summary(&["paxos-chosen-unknown", "--protocol", "raft"], 0);
+    let printed = run_summary(&["paxos-chosen-unknown", "--protocol", "raft", "--verbose"], 0);
     assert!(printed.contains("progress not checked: every client has a limit"), "{printed}");
+}
+
+#[test]
+fn unchecked_property_is_omitted_unless_requested() {
+    let printed = run_summary(&["paxos-chosen-unknown", "--protocol", "raft"], 0);
+    assert!(!printed.contains("not checked"), "{printed}");
 }
 
 /// The first request succeeds, so the expectation itself holds. The elections begin later.

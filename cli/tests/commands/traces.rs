@@ -137,7 +137,7 @@ fn reasons_do_not_repeat_the_event() {
 #[test]
 fn stalled_cluster_and_lost_disk_are_explained() {
     let trace = test_dir("new-disk").join("run.jsonl").display().to_string();
-    let output = quorumscope(&["run", &shipped_scenario("new-disk.toml"), "--trace", &trace]);
+    let output = quorumscope(&["run", &shipped_scenario("new-disk.toml"), "--trace", &trace, "--verbose"]);
     let printed = lossy_text(&output.stdout);
     assert!(printed.contains("stalled at the end: A decision needs 2 of 3 voters, and 1 can take part."), "{printed}");
     assert!(printed.contains("progress not checked: "), "{printed}");

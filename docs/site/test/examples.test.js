@@ -4,7 +4,7 @@ import { existsSync, mkdirSync, rmSync, symlinkSync, writeFileSync } from "node:
 import { dirname, join } from "node:path";
 import { expect, record, test, tool } from "../../../tests/browser/fixtures.mjs";
 import { methods } from "../generated.js";
-import { binary, blocks, documents, read, root } from "../sources.js";
+import { OFFLINE_NPX, binary, blocks, documents, linkCommand, read, root } from "../sources.js";
 
 const cwd = join(root, "target/site-examples");
 
@@ -13,6 +13,7 @@ test.beforeAll(() => {
   rmSync(cwd, { recursive: true, force: true });
   mkdirSync(join(cwd, "node_modules"), { recursive: true });
   symlinkSync(join(root, "target/package"), join(cwd, "node_modules/quorumscope"));
+  linkCommand(cwd);
   for (const dir of ["scenarios", "tests"]) symlinkSync(join(root, dir), join(cwd, dir));
 });
 
@@ -52,7 +53,15 @@ function quorumscope(line) {
   expect(allowed.includes(status), `quorumscope ${limited} ended with ${status}:\n${stdout}${stderr}`).toBeTruthy();
 }
 
+function npx(line) {
+  const env = { ...process.env, ...OFFLINE_NPX };
+  const { status, stdout, stderr } = spawnSync("sh", ["-c", line], { cwd, env, maxBuffer: 1 << 26 });
+  expect(status, `${line} ended with ${status}:\n${stdout}${stderr}`).toBe(0);
+}
+
 function programExists(line) {
+  const tarballVersion = line.match(/^npm install .*quorumscope-(\S+)\.tgz$/)?.[1];
+  if (tarballVersion) return tarballVersion === JSON.parse(read("target/package/package.json")).version;
   // `./test wasm-node wasm-browser` runs these commands.
   if (line.startsWith("wasm-pack test ")) return read("xtask/src/gate.rs").includes(`"${line}"`);
   const tested = line.match(/^(?:\w+=\S+ )?cargo test .*-p (quorumscope-[\w-]+)/)?.[1];
@@ -74,6 +83,7 @@ function shell({ code }) {
     .filter(Boolean)) {
     const own = line.match(/^(?:quorumscope|cargo sweep-cli|cargo run .*-p quorumscope --) (.*)/);
     if (own) quorumscope(own[1]);
+    else if (line.startsWith("npx quorumscope ")) npx(line);
     else expect(programExists(line), `no program is known for: ${line}`).toBeTruthy();
   }
 }

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { cpSync, existsSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
-import { read } from "../../../docs/site/sources.js";
+import { OFFLINE_NPX, linkCommand, read } from "../../../docs/site/sources.js";
 import { launch, serve } from "../element/test/harness.mjs";
 import { GUIDE } from "./figures.mjs";
 import { GENERATORS } from "./generators.mjs";
@@ -18,6 +18,7 @@ async function newProject(name, tools, page, servers) {
   const folder = join(await install(tools), `project-${name}`);
   rmSync(folder, { recursive: true, force: true });
   cpSync(PACKAGE, join(folder, "node_modules/quorumscope"), { recursive: true });
+  linkCommand(folder);
   const { dependencies } = JSON.parse(readFileSync(join(folder, "../package.json")));
   write(folder, { "package.json": JSON.stringify({ dependencies: { ...dependencies, quorumscope: "*" } }) });
   const run = (command) => shell(tools, command, folder);
@@ -39,9 +40,7 @@ async function newProject(name, tools, page, servers) {
       assert.ok(steps.length > 0, `docs/how-to/embedding.md has no recipe "${recipe}"`);
       for (const { file, code } of steps) if (file) write(folder, { [file]: code });
       await amend?.();
-      // The checkout's executable does not contain the element's files, as an installed one does.
-      const withFiles = (code) => code.replace(/^quorumscope embed .*/gm, `$& --web-dir '${PACKAGE}'`);
-      for (const { file, code } of steps) if (!file) await run(withFiles(code));
+      for (const { file, code } of steps) if (!file) await shell(tools, code, folder, OFFLINE_NPX);
     },
   };
 }

@@ -3,7 +3,7 @@ import { execFile } from "node:child_process";
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { delimiter, dirname, join } from "node:path";
 import { promisify } from "node:util";
-import { binary, root } from "../../../docs/site/sources.js";
+import { root } from "../../../docs/site/sources.js";
 import { startServer } from "../../../docs/site/test/server.js";
 
 export { root };
@@ -56,20 +56,20 @@ const QUIET = {
 
 const folderOf = (name) => join(root, "target/embed-matrix/tools", name);
 
-/** Returns an environment with a tool set, Node 26 and our executable on PATH. */
+/** Returns an environment with a tool set and Node 26 on PATH. */
 function environment(tools) {
   const folders = [tools, "node26"].map(folderOf);
   const path = folders.flatMap((folder) => [join(folder, "bin"), join(folder, "node_modules/.bin")]);
-  return { ...process.env, ...QUIET, PATH: [...path, dirname(binary), process.env.PATH].join(delimiter) };
+  return { ...process.env, ...QUIET, PATH: [...path, process.env.PATH].join(delimiter) };
 }
 
 /** Starts a server. Resolves to `{ url, close }`. */
 export const start = (tools, command, cwd) =>
   startServer("sh", ["-c", `exec ${command}`], { cwd, env: environment(tools) });
 
-/** Runs a shell command and returns its trimmed stdout. */
-export async function shell(tools, command, cwd) {
-  const env = environment(tools);
+/** Runs a shell command with further environment `variables`, and returns its trimmed stdout. */
+export async function shell(tools, command, cwd, variables = {}) {
+  const env = { ...environment(tools), ...variables };
   try {
     const { stdout } = await promisify(execFile)("sh", ["-ec", command], { cwd, env, maxBuffer: 1 << 26 });
     return stdout.trim();

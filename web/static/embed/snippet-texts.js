@@ -2,8 +2,8 @@
 
 /** @typedef {Record<string, string>} Options The element's attributes by name. A set flag is "true". */
 
-const SCRIPT = '<script src="/quorum-scope.js"></script>';
-const COPY = "Copy dist/quorum-scope.*, including the directory, to the root of your site.";
+const PREPARE =
+  "Build your site, and run “npx quorumscope embed” with its output directory. That adds the script and a poster.";
 const APP_COMMENT = `// Serve the package's directory quorum-scope.app, and add this to the page's head:
 // <meta name="quorum-scope-app" content="/quorum-scope.app/">
 `;
@@ -63,12 +63,12 @@ function iframe(options, height) {
 /** @type {Record<string, { instructions: string, text: (options: Options, height: number) => string }>} */
 export const PLATFORMS = {
   Markdown: {
-    instructions: `${COPY} Add ${SCRIPT} to its head. Without the script, readers see code.`,
+    instructions: `${PREPARE} Without it, readers see code.`,
     text: markdown,
   },
   HTML: {
-    instructions: `${COPY} A page opened from disk can show only figures, with quorum-scope.standalone.js.`,
-    text: (options) => `${SCRIPT}\n\n${html(options)}`,
+    instructions: `${PREPARE} A page opened from disk needs --standalone, and can show only figures.`,
+    text: html,
   },
   iframe: { instructions: "Use this on a platform that accepts HTML but no scripts.", text: iframe },
   React: {
@@ -76,8 +76,8 @@ export const PLATFORMS = {
     text: react,
   },
   "reveal.js": {
-    instructions: `${COPY} Put the script in the deck's head. Escape returns keyboard focus to the deck.`,
-    text: (options) => `${SCRIPT}\n\n<section>\n${html(options)}\n</section>`,
+    instructions: `${PREPARE} Escape returns keyboard focus to the deck.`,
+    text: (options) => `<section>\n${html(options)}\n</section>`,
   },
   Notion: {
     instructions: "Type /embed and paste this URL. It also works in other tools that have an embed block.",

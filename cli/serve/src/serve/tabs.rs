@@ -5,13 +5,13 @@ use std::net::{SocketAddr, UdpSocket};
 use std::path::{Path, PathBuf};
 
 use hyper::Uri;
+use quorumscope_cli_system::number::integer;
 use quorumscope_core::types::TimeDelta;
 use quorumscope_server::config::ProtocolKind;
 use quorumscope_server::{TabSettings, qr_code};
 use quorumscope_tabs::policy::Mode;
 
 use super::{ServeError, reachable_address};
-use crate::number::integer;
 
 /// The default and maximum of `--max-tabs`.
 struct TabLimits {

@@ -32,7 +32,7 @@ pub struct Options {
     #[arg(long, value_name = "ADDRESS:PORT", default_value = "127.0.0.1:8080", requires = "web")]
     #[arg(value_parser = serve::parse_listen_address)]
     listen: SocketAddr,
-    /// Directory of the built page [default: the page embedded in the binary, or else dist]
+    /// Directory of the built page [default: the files that came with this command, or else dist]
     #[arg(long, value_name = "DIR", requires = "web")]
     web_dir: Option<PathBuf>,
 }

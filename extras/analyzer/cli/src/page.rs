@@ -21,7 +21,7 @@ pub struct PageOptions {
     /// Address to listen on; port 0 picks a free port. Anyone who can connect can read the analysis
     #[arg(long, value_name = "ADDRESS:PORT", default_value = "127.0.0.1:0", value_parser = parse_listen_address, requires = "web")]
     listen: SocketAddr,
-    /// Directory of the built page [default: the page embedded in the binary, or else dist]
+    /// Directory of the built page [default: the files that came with this command, or else dist]
     #[arg(long, value_name = "DIR", requires = "web")]
     web_dir: Option<PathBuf>,
 }

@@ -7,8 +7,8 @@ use quorumscope_cli_common::connection::ConnectionOptions;
 use quorumscope_cli_common::failure::Failure;
 use quorumscope_cli_common::report::{Format, Output};
 use quorumscope_cli_common::table::{array_items, cell_text};
+use quorumscope_cli_system::number::integer;
 use quorumscope_federation::shard::{SLOTS, Slot};
-use quorumscope_serve::number::integer;
 use serde_json::json;
 
 /// Show, split and move the ranges of a sharded cluster

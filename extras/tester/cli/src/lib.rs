@@ -22,10 +22,10 @@ use quorumscope_cli_common::failure::Failure;
 use quorumscope_cli_common::input::{parse_seed, parse_seeds, read_text};
 use quorumscope_cli_common::parallel;
 use quorumscope_cli_common::report as output;
+use quorumscope_cli_system::number::integer;
 use quorumscope_core::types::{Time, TimeDelta};
 use quorumscope_lab::scenario::{ScenarioError, format_duration, parse_duration};
 use quorumscope_maelstrom::{CrashMode, FaultLevel, FaultSource, FieldMap, MAX_NODES, MAX_UNTIL, Scenario};
-use quorumscope_serve::number::integer;
 
 use report::{FailureReport, Report, ShrinkReport};
 use runner::Runner;

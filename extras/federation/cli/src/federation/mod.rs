@@ -18,6 +18,7 @@ use quorumscope_cli_common::failure::Failure;
 use quorumscope_cli_common::input::parse_seeds;
 use quorumscope_cli_common::parallel;
 use quorumscope_cli_common::report::{Format, Output, exit_code, millis};
+use quorumscope_cli_system::number::integer;
 use quorumscope_core::types::Time;
 use quorumscope_federation::agent::Wasm;
 use quorumscope_federation::rules::{Rule, Rules, UnknownRule};
@@ -26,7 +27,6 @@ use quorumscope_federation_lab::agents::{self, Options, Script, generate, named}
 use quorumscope_federation_lab::scenario::{self, Player, Scenario};
 use quorumscope_federation_lab::sim::Report;
 use quorumscope_figure::rich_text;
-use quorumscope_serve::number::integer;
 use serde_json::{Value, json};
 
 /// The column at which the text of a timeline entry starts, after its time and its source.

@@ -44,12 +44,15 @@ pub struct Arguments {
     #[arg(value_name = "SCENARIO", required_unless_present = "list")]
     scenario: Option<PathBuf>,
     /// List the built-in scenarios
-    #[arg(long, conflicts_with_all = ["scenario", "protocol", "nodes", "seed", "trace", "base_url"])]
+    #[arg(long, conflicts_with_all = ["scenario", "protocol", "nodes", "seed", "trace", "base_url", "verbose"])]
     list: bool,
     #[command(flatten)]
     overrides: variant::Overrides,
     #[command(flatten)]
     format: Format,
+    /// Also say which properties could not be checked, and why
+    #[arg(long)]
+    verbose: bool,
     /// Write all records to a trace file
     #[arg(long, value_name = "FILE")]
     trace: Option<PathBuf>,
@@ -265,7 +268,10 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
         }
         let link = short_link(&scenario, &arguments.base_url);
         footer.push(report::format_view_hint(link.as_ref().unwrap_or(&report.replay)));
-        report::print(&text::render(&report, &events, footer))?;
+        // An unmet expectation of linearizability already has a line of its own.
+        let mentions =
+            text::Mentions { progress: expects_live || arguments.verbose, linearizability: arguments.verbose };
+        report::print(&text::render(&report, &events, mentions, footer))?;
     }
     Ok(report::exit_code(failed, undecided))
 }

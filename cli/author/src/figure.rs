@@ -1,10 +1,10 @@
 //! `quorumscope figure`: renders a run as an SVG file.
 
-use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::value_parser;
+use quorumscope_cli_system::{self as system, os};
 use quorumscope_core::types::Time;
 use quorumscope_figure::{
     Control, Error, Figure, FrameOptions, MAX_RECORDS, Overrides, Panel, Script, Theme, read_time,
@@ -95,7 +95,7 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
         other => Failure::input(other.to_string()),
     })?;
     match &arguments.out {
-        Some(out) => fs::write(out, text).map_err(|error| Failure::writing(out, &error))?,
+        Some(out) => system::write(out, text.as_bytes()).map_err(|error| Failure::writing(out, &error))?,
         None => report::print(&text)?,
     }
     Ok(ExitCode::SUCCESS)
@@ -123,7 +123,7 @@ fn render_svg(source: &str, arguments: &Arguments) -> Result<String, Error> {
         )));
     }
     for skipped in figure.skipped() {
-        eprintln!("quorumscope: skipped {skipped}");
+        os::print_error(&format!("quorumscope: skipped {skipped}"));
     }
 
     let at = until.or(arguments.at).unwrap_or_else(|| figure.initial_time());

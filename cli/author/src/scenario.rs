@@ -3,6 +3,7 @@
 use std::path::Path;
 use std::process::ExitCode;
 
+use quorumscope_cli_system::{FileType, os};
 use quorumscope_figure::{catalogue, rich_text, scenarios};
 use quorumscope_lab::scenario::Scenario;
 use serde_json::json;
@@ -13,7 +14,7 @@ use crate::report::{Format, Output};
 
 /// Whether an argument is a path rather than a built-in name. An existing file takes precedence over a name.
 pub fn is_file(argument: &Path) -> bool {
-    argument.extension().is_some() || (argument.exists() && !argument.is_dir())
+    argument.extension().is_some() || os::target_type(argument).is_some_and(|found| found != FileType::Directory)
 }
 
 /// Reads a scenario file, or the built-in scenario of that name.
@@ -23,7 +24,7 @@ pub fn read(argument: &Path) -> Result<Scenario, Failure> {
     let could_be_name = name.split_once('/').is_none_or(|(stem, _)| catalogue::is_lesson(stem));
     let text = match catalogue::source_of(&name) {
         Ok(text) if !is_file(argument) => text,
-        Err(unknown) if !is_file(argument) && !argument.exists() && could_be_name => {
+        Err(unknown) if !is_file(argument) && os::target_type(argument).is_none() && could_be_name => {
             return Err(Failure::input(unknown.to_string()));
         }
         Ok(_) | Err(_) => read_text(argument)?,

@@ -8,6 +8,7 @@ use std::path::Path;
 use std::process::ExitCode;
 use std::sync::Arc;
 
+use quorumscope_cli_system::{FileType, os};
 use quorumscope_figure::challenges::{self, Challenge, Status, link};
 use quorumscope_figure::lessons::Error;
 use serde_json::json;
@@ -92,7 +93,7 @@ fn list_challenges(format: Format) -> Result<ExitCode, Failure> {
 /// Loads a built-in challenge, or a file if `name` looks like a path or names an existing file.
 fn load_challenge(name: &str) -> Result<Arc<Challenge>, Failure> {
     let path = Path::new(name);
-    if !name.contains(['.', '/']) && !path.is_file() {
+    if !name.contains(['.', '/']) && os::target_type(path) != Some(FileType::File) {
         return challenges::by_id(name).map_err(Failure::input);
     }
     Challenge::read(&read_text(path)?).map(Arc::new).map_err(|error| Failure::input(format_with_location(name, &error)))

@@ -1,19 +1,25 @@
 //! Copies the element's files into a site, and finds the files that its figures refer to.
 
-use std::fs;
 use std::path::{Path, PathBuf};
 
 use percent_encoding::percent_decode_str;
-use quorumscope_relay::Page as Assets;
-use walkdir::{DirEntry, WalkDir};
+use quorumscope_cli_system::{self as system, FileType, os};
 
 use crate::failure::Failure;
-use crate::page::NO_PAGE_HINT;
 
 pub const LOADER: &str = "quorum-scope.js";
 pub const STANDALONE: &str = "quorum-scope.standalone.js";
 pub const STYLESHEET: &str = "quorum-scope.css";
+pub const FILMS: &str = "quorum-scope.films";
 const APP: &str = "quorum-scope.app";
+
+/// The built files of the element.
+pub struct Assets<'a> {
+    /// Returns the contents of the file with this relative path, if it exists.
+    pub read: &'a dyn Fn(&str) -> Option<Vec<u8>>,
+    /// What the user should do if a file is missing.
+    pub remedy: &'a str,
+}
 
 /// The files that the figures of a site need.
 #[derive(Clone, Copy, Default)]
@@ -33,22 +39,31 @@ pub struct Site {
 
 impl Site {
     pub fn open(root: &Path) -> Result<Self, Failure> {
-        if !root.is_dir() {
+        if os::target_type(root) != Some(FileType::Directory) {
             return Err(Failure::input(format!("{} is not a directory; build the site first", root.display())));
         }
-        let is_foreign = |entry: &DirEntry| {
-            let name = entry.file_name().to_string_lossy();
-            entry.depth() > 0 && (name.starts_with('.') || name == "node_modules" || name == APP)
-        };
-        let mut files = Vec::new();
-        for entry in WalkDir::new(root).sort_by_file_name().into_iter().filter_entry(|entry| !is_foreign(entry)) {
-            let entry = entry.map_err(|error| Failure::environment(error.to_string()))?;
-            if entry.path().is_file() {
-                let parts = entry.path().iter().skip(root.iter().count());
-                files.push(parts.map(|part| part.to_string_lossy()).collect::<Vec<_>>().join("/"));
+        let mut site = Self { root: root.into(), files: Vec::new() };
+        site.add_files(root, "")?;
+        Ok(site)
+    }
+
+    /// Adds the files below `dir`, whose path in the site is `prefix`. It follows no link to a directory.
+    fn add_files(&mut self, dir: &Path, prefix: &str) -> Result<(), Failure> {
+        let mut names = os::list(dir).map_err(|error| Failure::environment(format!("{}: {error}", dir.display())))?;
+        names.sort();
+        for name in names {
+            let path = dir.join(&name);
+            let name = name.to_string_lossy();
+            if name.starts_with('.') || ["node_modules", APP, FILMS].contains(&name.as_ref()) {
+                continue;
+            }
+            if os::entry_type(&path) == Some(FileType::Directory) {
+                self.add_files(&path, &format!("{prefix}{name}/"))?;
+            } else if os::target_type(&path) == Some(FileType::File) {
+                self.files.push(format!("{prefix}{name}"));
             }
         }
-        Ok(Self { root: root.into(), files })
+        Ok(())
     }
 
     pub fn path(&self, file: &str) -> PathBuf {
@@ -93,10 +108,11 @@ impl Site {
     /// Writes `contents`, unless the file already has them.
     pub fn write(&self, file: &str, contents: &[u8]) -> Result<(), Failure> {
         let path = self.path(file);
-        if fs::read(&path).is_ok_and(|old| old == contents) {
+        if system::read(&path).is_ok_and(|old| old == contents) {
             return Ok(());
         }
-        let written = fs::create_dir_all(path.parent().unwrap_or(&self.root)).and_then(|()| fs::write(&path, contents));
+        let written =
+            os::create_dir_all(path.parent().unwrap_or(&self.root)).and_then(|()| system::write(&path, contents));
         written.map_err(|error| Failure::writing(&path, &error))
     }
 }
@@ -125,10 +141,10 @@ pub fn relative_url(page: &str, file: &str) -> String {
 }
 
 /// Reads the files for the loader or the standalone script at the path `script`. Returns each with its path.
-pub fn read_assets(assets: &Assets, script: &str, needs: Needs) -> Result<Vec<(String, Vec<u8>)>, Failure> {
+pub fn read_assets(assets: &Assets<'_>, script: &str, needs: Needs) -> Result<Vec<(String, Vec<u8>)>, Failure> {
     let read = |name: &str| {
-        let missing = || Failure::environment(format!("the page has no {name}: {NO_PAGE_HINT}, or pass --web-dir"));
-        assets.bytes(name).ok_or_else(missing)
+        let missing = || Failure::environment(format!("the page has no {name}: {}, or pass --web-dir", assets.remedy));
+        (assets.read)(name).ok_or_else(missing)
     };
     let scripts: &[&str] = if script.ends_with(STANDALONE) {
         &[STANDALONE]

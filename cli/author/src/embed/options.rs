@@ -78,7 +78,7 @@ impl Options {
         let options = Self(attributes);
         options.check_choices("theme", &["auto", "light", "dark"])?;
         options.check_choices("pause-at", &["caption", "election", "commit", "fault", "violation", "none"])?;
-        options.number("speed", 0.01, 1_000.0)?;
+        options.speed()?;
         options.height()?;
         Ok(options)
     }
@@ -96,6 +96,16 @@ impl Options {
     /// The height of the whole element in CSS pixels, if it is set.
     pub fn height(&self) -> Result<Option<f64>, String> {
         self.number("height", 300.0, 4_000.0)
+    }
+
+    /// The factor of continuous playback, if it is set.
+    pub fn speed(&self) -> Result<Option<f64>, String> {
+        self.number("speed", 0.01, 1_000.0)
+    }
+
+    /// The kinds of event at which playback pauses.
+    pub fn stops(&self) -> Vec<&str> {
+        if self.0.contains_key("pause-at") { self.list("pause-at").collect() } else { vec!["caption"] }
     }
 
     /// The panels that the option `name` lists, if it lists any.
@@ -153,7 +163,7 @@ mod tests {
 
     #[test]
     fn options_match_the_elements_types() {
-        let types = include_str!("../../../wasm/package/element/api.d.ts");
+        let types = include_str!("../../../../wasm/package/element/api.d.ts");
         let (_, declaration) = types.split_once("export interface Options {").unwrap();
         let fields =
             declaration.lines().take_while(|line| *line != "}").filter_map(|line| line.trim().split_once("?:"));

@@ -4,17 +4,22 @@
 //! first frame at the same size, so nothing moves when the engine takes over. The markup has only inline elements,
 //! because Markdown puts an element into a paragraph, and no inline styles, which a site's policy may forbid.
 
-use quorumscope_core::types::Time;
+use std::collections::BTreeMap;
+
+use quorumscope_core::types::{Digest, Time};
 use quorumscope_figure::rich_text::spans;
 use quorumscope_figure::{Figure, FrameOptions, Panel, Script, Theme, stylesheet};
 use serde_json::json;
 
+use super::files::FILMS;
+use super::film;
 use super::html::escape;
 use super::options::Options;
 
 /// The widths of the two pictures, in CSS pixels.
 const WIDE: f64 = 720.0;
 const NARROW: f64 = 332.0;
+const PICTURE_CLASSES: [&str; 2] = ["qs-wide", "qs-narrow"];
 
 /// The height that a figure has beside its panels, and the height of a frame of the app, as in `options.js`.
 const CONTROLS_HEIGHT: f64 = 160.0;
@@ -45,7 +50,14 @@ pub struct Exercise<'a> {
     pub choices: Vec<&'a str>,
 }
 
-struct Poster {
+/// A figure's poster.
+pub struct Poster {
+    pub markup: String,
+    /// The contents of the films that the markup refers to, by their paths in the site.
+    pub films: BTreeMap<String, String>,
+}
+
+struct Parts {
     class: &'static str,
     /// Further attributes, each after a space. `wasm/package/element/poster.js` reads them.
     data: String,
@@ -64,7 +76,7 @@ pub fn css() -> String {
 }
 
 /// Draws the frame on which the element opens `figure`. `mount` in `player.js` chooses the same moment and caption.
-pub fn of_figure(figure: &mut Figure, options: &Options) -> Result<String, String> {
+pub fn of_figure(figure: &mut Figure, options: &Options, allows_film: bool) -> Result<Poster, String> {
     let control = figure.script().control.clone();
     let has_preview = options.get("start").is_none() || figure.script().chosen_moment.is_some() || control.is_some();
     let is_opening = has_preview && options.get("autoplay").is_none();
@@ -78,26 +90,37 @@ pub fn of_figure(figure: &mut Figure, options: &Options) -> Result<String, Strin
     let narrow_panels = options.panels("narrow-panels")?.unwrap_or_else(|| panels.clone());
     let height = options.height()?.unwrap_or((panel_height + CONTROLS_HEIGHT).max(300.0));
     let rows = if control.is_some() { CONTROLLED_ROWS } else { PLAIN_ROWS };
-    let mut poster = Poster {
+    let pictures = picture_options([panels, narrow_panels], height, &rows);
+    let mut parts = Parts {
         class: "qs-figure",
         data: if is_opening { " data-opening".into() } else { String::new() },
         height,
         title: options.get("label").unwrap_or(&figure.script().scenario.name).into(),
-        pictures: draw(figure, at, [panels, narrow_panels], height, &rows),
+        pictures: draw(figure, at, &pictures),
         caption: caption(figure, at, is_opening),
         footer: String::new(),
     };
     if let Some(control) = control {
         let selected = control.selected();
         let description = json!({ "kind": control.kind.name(), "label": control.label, "values": control.values, "selected": selected });
-        poster.class = "qs-controlled";
-        poster.data += &format!(" data-control=\"{}\"", escape(&description.to_string()));
-        poster.footer = escape(&format!("{}: {selected}", control.label));
+        parts.class = "qs-controlled";
+        parts.data += &format!(" data-control=\"{}\"", escape(&description.to_string()));
+        parts.footer = escape(&format!("{}: {selected}", control.label));
     }
-    Ok(poster.markup())
+
+    let mut films = BTreeMap::new();
+    if allows_film && options.get("autoplay").is_some() {
+        for (class, contents) in PICTURE_CLASSES.into_iter().zip(film::record(figure.script(), options, &pictures)?) {
+            // A name that depends on the contents keeps a cached film from playing for a changed figure.
+            let path = format!("{FILMS}/{}.json", Digest::of(&contents));
+            parts.data += &format!(" data-{class}-film=\"{path}\"");
+            films.insert(path, contents);
+        }
+    }
+    Ok(Poster { markup: parts.markup(), films })
 }
 
-pub fn of_debugger(figure: &mut Figure, options: &Options) -> Result<String, String> {
+pub fn of_debugger(figure: &mut Figure, options: &Options) -> Result<Poster, String> {
     let at = if options.get("start").is_some() { figure.script().start } else { preview_time(figure) };
     let name = figure.script().scenario.name.clone();
     while !figure.prepare(at) {}
@@ -105,7 +128,7 @@ pub fn of_debugger(figure: &mut Figure, options: &Options) -> Result<String, Str
     of_app(figure, at, vec![Panel::Cluster], &name, caption, options)
 }
 
-pub fn of_exercise(exercise: Exercise<'_>, options: &Options) -> Result<String, String> {
+pub fn of_exercise(exercise: Exercise<'_>, options: &Options) -> Result<Poster, String> {
     let mut caption = format!("<span>{}</span><b>{}</b>", rich_text(exercise.text), rich_text(exercise.question));
     for (number, choice) in (1..).zip(&exercise.choices) {
         caption += &format!("<span>{number}. {}</span>", rich_text(choice));
@@ -123,13 +146,14 @@ fn of_app(
     name: &str,
     caption: String,
     options: &Options,
-) -> Result<String, String> {
+) -> Result<Poster, String> {
     let height = options.height()?;
     let class = if height.is_some() { "qs-app" } else { "qs-app qs-responsive" };
     let height = height.unwrap_or(APP_HEIGHT);
     let title = options.get("label").unwrap_or(name).into();
-    let pictures = draw(figure, at, [panels.clone(), panels], height, &APP_ROWS);
-    Ok(Poster { class, data: String::new(), height, title, pictures, caption, footer: String::new() }.markup())
+    let pictures = draw(figure, at, &picture_options([panels.clone(), panels], height, &APP_ROWS));
+    let parts = Parts { class, data: String::new(), height, title, pictures, caption, footer: String::new() };
+    Ok(Poster { markup: parts.markup(), films: BTreeMap::new() })
 }
 
 fn preview_time(figure: &mut Figure) -> Time {
@@ -140,26 +164,36 @@ fn preview_time(figure: &mut Figure) -> Time {
     }
 }
 
-fn draw(figure: &mut Figure, at: Time, [wide, narrow]: [Vec<Panel>; 2], height: f64, rows: &Rows) -> String {
+/// The options of the wide and the narrow picture, in an element of this `height`.
+fn picture_options([wide, narrow]: [Vec<Panel>; 2], height: f64, rows: &Rows) -> [FrameOptions; 2] {
+    [(WIDE, wide, rows.wide), (NARROW, narrow, rows.narrow)].map(|(width, panels, rows)| {
+        let height = Some(height - BORDERS - rows);
+        FrameOptions { width, height, panels, theme: Theme::Page, ..FrameOptions::default() }
+    })
+}
+
+fn draw(figure: &mut Figure, at: Time, pictures: &[FrameOptions; 2]) -> String {
     while !figure.prepare(at) {}
     let mut markup = String::new();
-    for (class, width, panels, rows) in [("qs-wide", WIDE, wide, rows.wide), ("qs-narrow", NARROW, narrow, rows.narrow)]
-    {
-        let height = Some(height - BORDERS - rows);
-        let svg =
-            figure.frame(at, &FrameOptions { width, height, panels, theme: Theme::Page, ..FrameOptions::default() });
-        markup += &format!("<span class=\"{class}\">{}</span>", svg.trim_end());
+    for (class, options) in PICTURE_CLASSES.into_iter().zip(pictures) {
+        markup += &format!("<span class=\"{class}\">{}</span>", figure.frame(at, options).trim_end());
     }
     markup
 }
 
+/// The markup of the figure's outcome, if `at` is its end and it has one.
+pub fn outcome(figure: &mut Figure, at: Time) -> Option<String> {
+    if at < figure.script().end {
+        return None;
+    }
+    let outcome = figure.outcome().filter(|outcome| !outcome.text.is_empty())?;
+    let class = if outcome.is_violated { "qs-outcome qs-violated" } else { "qs-outcome" };
+    Some(format!("<span class=\"{class}\">{}</span>", escape(&outcome.text)))
+}
+
 fn caption(figure: &mut Figure, at: Time, is_opening: bool) -> String {
-    if at >= figure.script().end
-        && let Some(outcome) = figure.outcome()
-        && !outcome.text.is_empty()
-    {
-        let class = if outcome.is_violated { "qs-outcome qs-violated" } else { "qs-outcome" };
-        return format!("<span class=\"{class}\">{}</span>", escape(&outcome.text));
+    if let Some(markup) = outcome(figure, at) {
+        return markup;
     }
     let script = figure.script();
     let text = match script.captions.iter().find(|(time, _)| *time == at) {
@@ -171,7 +205,7 @@ fn caption(figure: &mut Figure, at: Time, is_opening: bool) -> String {
 }
 
 /// Renders an author's text. The parser has checked each link's URL.
-fn rich_text(text: &str) -> String {
+pub fn rich_text(text: &str) -> String {
     let mut markup = String::new();
     for span in spans(text) {
         let mut part = escape(&span.text);
@@ -188,7 +222,7 @@ fn rich_text(text: &str) -> String {
     markup
 }
 
-impl Poster {
+impl Parts {
     fn markup(&self) -> String {
         let Self { class, data, height, title, pictures, caption, footer } = self;
         // The strut gives the element its height until the script has loaded. The pictures come last, because a browser

@@ -1,9 +1,10 @@
 //! Consumes a run's records as they are produced, so that memory does not grow with their number.
 
-use std::fs::{self, File};
 use std::io::{self, BufWriter, Seek as _, Write as _};
 use std::path::{Path, PathBuf};
 
+use quorumscope_cli_system::FileType;
+use quorumscope_cli_system::os::{self, File};
 use quorumscope_core::record::Record;
 use quorumscope_lab::scenario::Run;
 use quorumscope_lab::trace::{Encoder, Header};
@@ -58,10 +59,10 @@ impl Collector {
 impl TraceWriter {
     /// Prepares a trace. `path` stays untouched until [`Self::finish`].
     pub fn new(path: &Path) -> Result<Self, Failure> {
-        let is_special = fs::symlink_metadata(path).is_ok_and(|metadata| !metadata.is_file());
+        let is_special = os::entry_type(path).is_some_and(|found| found != FileType::File);
         // The system's temporary directory may be in memory.
-        let file = if is_special { tempfile::tempfile() } else { tempfile::tempfile_in(path.with_file_name(".")) };
-        let file = file.map_err(|error| buffering_failure(path, is_special, &error))?;
+        let dir = if is_special { os::temp_dir() } else { path.with_file_name(".") };
+        let file = os::unnamed_file(&dir).map_err(|error| buffering_failure(path, is_special, &error))?;
         let lines = BufWriter::with_capacity(BUFFER_BYTES, file);
         Ok(Self { path: path.to_owned(), is_special, encoder: Encoder::default(), lines })
     }
@@ -79,10 +80,10 @@ impl TraceWriter {
         if self.is_special {
             return self.write_to(&path, run).map_err(|error| Failure::writing(&path, &error));
         }
-        let partial_path = path.with_added_extension(format!("{}.part", std::process::id()));
-        if let Err(error) = self.write_to(&partial_path, run).and_then(|()| fs::rename(&partial_path, &path)) {
+        let partial_path = path.with_added_extension(format!("{}.part", os::process_id()));
+        if let Err(error) = self.write_to(&partial_path, run).and_then(|()| os::rename(&partial_path, &path)) {
             // Best-effort cleanup: the temporary file may not have been created.
-            let _ = fs::remove_file(&partial_path);
+            let _ = os::remove_file(&partial_path);
             return Err(Failure::writing(&path, &error));
         }
         Ok(())
@@ -111,6 +112,6 @@ fn buffering_failure(path: &Path, is_special: bool, error: &io::Error) -> Failur
     }
     Failure::environment(format!(
         "cannot buffer the trace in {}: {error}; set TMPDIR to another directory, or write to a regular file",
-        std::env::temp_dir().display()
+        os::temp_dir().display()
     ))
 }

@@ -1,11 +1,12 @@
 //! `quorumscope embed`: prepares a built site for its figures.
 //!
 //! The command works on a generator's output, so it needs no plug-in for any of them. `page` finds the figures in the
-//! HTML, `content` checks each, `poster` draws it, and `files` copies what the browser needs. All figures are checked
-//! before anything is written.
+//! HTML, `content` checks each, `poster` draws it, `film` records its first seconds, and `files` copies what the
+//! browser needs. All figures are checked before anything is written.
 
 mod content;
 mod files;
+mod film;
 mod html;
 mod options;
 mod page;
@@ -13,10 +14,10 @@ mod poster;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
-use std::fs;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
+use quorumscope_cli_system::{self as system, os};
 use quorumscope_figure::is_blank;
 use serde_json::json;
 
@@ -24,6 +25,7 @@ use crate::failure::Failure;
 use crate::input::read_text;
 use crate::report::{self, Format, Output};
 use content::{Checked, Content};
+pub use files::Assets;
 use files::{LOADER, Needs, STANDALONE, STYLESHEET, Site, relative_url};
 use options::{Kind, Options};
 use page::{Embedding, Page, Preparation};
@@ -60,7 +62,7 @@ pub struct Arguments {
     /// Only copy the scripts, for a preview server or for figures that are not in the HTML
     #[arg(long, conflicts_with = "all_pages")]
     scripts_only: bool,
-    /// Directory of the built page [default: the page embedded in the binary, or else dist]
+    /// Directory of the built page [default: the files that came with this command, or else dist]
     #[arg(long, value_name = "DIR")]
     web_dir: Option<PathBuf>,
     #[command(flatten)]
@@ -91,10 +93,10 @@ struct Embedder<'a> {
     notes: Vec<String>,
 }
 
-/// Runs the command.
-pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
+/// Runs the command. It copies the element's files from `default_assets`, unless `--web-dir` is given.
+pub fn run(arguments: &Arguments, default_assets: &Assets<'_>) -> Result<ExitCode, Failure> {
     if arguments.scripts_only {
-        fs::create_dir_all(&arguments.site).map_err(|error| Failure::writing(&arguments.site, &error))?;
+        os::create_dir_all(&arguments.site).map_err(|error| Failure::writing(&arguments.site, &error))?;
     }
     let site = Site::open(&arguments.site)?;
     let mut embedder = Embedder {
@@ -121,13 +123,19 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
             embedder.prepare_page(name)?;
         }
     }
-    embedder.finish()
+    match &arguments.web_dir {
+        Some(dir) => {
+            let read = |name: &str| system::read(&dir.join(name)).ok();
+            embedder.finish(&Assets { read: &read, remedy: "build it with `cargo xtask page`" })
+        }
+        None => embedder.finish(default_assets),
+    }
 }
 
 impl<'a> Embedder<'a> {
     fn prepare_page(&mut self, name: &'a str) -> Result<(), Failure> {
         let path = self.site.path(name);
-        let bytes = fs::read(&path).map_err(|error| Failure::reading(&path, &error))?;
+        let bytes = system::read(&path).map_err(|error| Failure::reading(&path, &error))?;
         let original = String::from_utf8_lossy(&bytes);
         let page = Page::parse(&original);
         let embeddings = page.embeddings();
@@ -222,7 +230,8 @@ impl<'a> Embedder<'a> {
         self.needs.app |= kind != Kind::Figure && !self.arguments.standalone;
         self.needs.witnesses |= kind == Kind::Debugger;
         let checked = self.checked.entry(content).or_insert_with_key(|content| {
-            let checked = content.check();
+            // A standalone script contains the engine, so there is no wait for a film to fill.
+            let checked = content.check(!self.arguments.standalone);
             let problems = checked.as_ref().map_or_else(std::slice::from_ref, |checked| &checked.problems);
             self.problems.extend(problems.iter().map(|problem| format!("{location}: {problem}")));
             let undecided = checked.iter().flat_map(|checked| &checked.undecided);
@@ -231,19 +240,20 @@ impl<'a> Embedder<'a> {
         });
         let Ok(Checked { poster, .. }) = checked else { return Ok(None) };
         let has_answers = [Kind::Lesson, Kind::Challenge].contains(&kind);
-        Ok(Some(Preparation { poster: poster.clone(), attributes, has_answers }))
+        Ok(Some(Preparation { poster: poster.markup.clone(), attributes, has_answers }))
     }
 
     /// Writes the files, and reports.
-    fn finish(self) -> Result<ExitCode, Failure> {
+    fn finish(self, assets: &Assets<'_>) -> Result<ExitCode, Failure> {
         let mut files = Vec::new();
-        let assets = crate::page::from_dir_or_default(self.arguments.web_dir.as_deref());
         for script in &self.scripts {
-            files.extend(files::read_assets(&assets, script, self.needs)?);
+            files.extend(files::read_assets(assets, script, self.needs)?);
         }
         if !self.pages.is_empty() {
             files.push((STYLESHEET.into(), poster::css().into_bytes()));
         }
+        let films: BTreeMap<_, _> = self.checked.values().flatten().flat_map(|checked| &checked.poster.films).collect();
+        files.extend(films.into_iter().map(|(name, contents)| (name.clone(), contents.clone().into_bytes())));
         for (name, contents) in &files {
             self.site.write(name, contents)?;
         }

@@ -12,7 +12,7 @@ use quorumscope_lab::scenario::{ExpectationResult, Run, Scenario};
 use quorumscope_view::ProtocolExt as _;
 
 use super::options::{Kind, Options, parse_time};
-use super::poster::{self, Exercise};
+use super::poster::{self, Exercise, Poster};
 use crate::report;
 use crate::run::{MAX_EVENTS, run_with_event_limit};
 
@@ -26,10 +26,8 @@ pub struct Content {
 }
 
 /// The result of checking a [`Content`] that can run.
-#[derive(Clone)]
 pub struct Checked {
-    /// The markup of the poster.
-    pub poster: String,
+    pub poster: Poster,
     /// The statements of the author that the run does not support.
     pub problems: Vec<String>,
     /// The expectations that the run neither confirms nor refutes.
@@ -69,11 +67,11 @@ impl Content {
         }
     }
 
-    /// Runs the content, and draws its poster.
+    /// Runs the content, and draws its poster. If `allows_film` is set, a figure with `autoplay` also gets a film.
     ///
     /// # Errors
     /// Returns the reason why the content cannot run.
-    pub fn check(&self) -> Result<Checked, String> {
+    pub fn check(&self, allows_film: bool) -> Result<Checked, String> {
         let kind = self.kind();
         if let Some(name) = self.options.foreign_to(kind) {
             return Err(format!(
@@ -82,7 +80,9 @@ impl Content {
             ));
         }
         match kind {
-            Kind::Figure | Kind::Cluster => self.check_figure(),
+            Kind::Figure => self.check_figure(allows_film),
+            // The app takes over from this poster, with another picture.
+            Kind::Cluster => self.check_figure(false),
             Kind::Debugger => self.check_debugger(),
             Kind::Lesson => self.check_lesson(),
             Kind::Challenge => self.check_challenge(),
@@ -103,10 +103,10 @@ impl Content {
         Figure::new(script).map_err(describe)
     }
 
-    fn check_figure(&self) -> Result<Checked, String> {
+    fn check_figure(&self, allows_film: bool) -> Result<Checked, String> {
         let overrides = self.options.overrides()?;
         let mut figure = self.open(&overrides)?;
-        let poster = poster::of_figure(&mut figure, &self.options)?;
+        let poster = poster::of_figure(&mut figure, &self.options, allows_film)?;
         let mut findings = Findings::default();
         if let Some(control) = figure.script().control.clone() {
             for value in &control.values {

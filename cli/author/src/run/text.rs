@@ -16,11 +16,18 @@ const MAX_FINDINGS: usize = 5;
 /// Up to this many expectations that held are listed even if they displace events.
 const MIN_HELD_LINES: usize = 2;
 
+/// The properties that the text mentions if they could not be checked.
+#[derive(Clone, Copy)]
+pub struct Mentions {
+    pub progress: bool,
+    pub linearizability: bool,
+}
+
 /// Formats the report. `footer` has up to two lines, which say how to repeat the run.
-pub fn render(report: &Report, events: &[SummaryEvent], footer: Vec<String>) -> String {
+pub fn render(report: &Report, events: &[SummaryEvent], mentions: Mentions, footer: Vec<String>) -> String {
     let mut lines = vec![format_title(report)];
     lines.extend(finding_lines(report));
-    let mut closing_lines = outcome_lines(report);
+    let mut closing_lines = outcome_lines(report, mentions);
     closing_lines.extend(footer);
 
     let available_lines = MAX_LINES.saturating_sub(lines.len() + closing_lines.len());
@@ -90,7 +97,7 @@ fn held_expectation_lines(report: &Report, max_lines: usize) -> Vec<String> {
     held.iter().map(|expectation| format!("held    {}", expectation.sentence)).collect()
 }
 
-fn outcome_lines(report: &Report) -> Vec<String> {
+fn outcome_lines(report: &Report, mentions: Mentions) -> Vec<String> {
     let mut lines = Vec::new();
     if let Some(reason) = &report.stall_reason {
         lines.push(format!("stalled at the end: {reason}"));
@@ -101,7 +108,14 @@ fn outcome_lines(report: &Report) -> Vec<String> {
         let checked = if report.linearizability_unchecked.is_some() { "safety" } else { "safety and linearizability" };
         parts.push(format!("{checked} held"));
     }
-    if let Some(reason) = &report.progress_unchecked {
+    if mentions.linearizability
+        && let Some(reason) = report.linearizability_unchecked
+    {
+        parts.push(format!("linearizability not checked: {reason}"));
+    }
+    if mentions.progress
+        && let Some(reason) = &report.progress_unchecked
+    {
         parts.push(format!("progress not checked: {reason}"));
     }
     lines.push(parts.join("; "));

@@ -5,6 +5,8 @@ use std::process::ExitCode;
 use clap::error::ErrorKind;
 use clap::{Command, FromArgMatches};
 
+use crate::os;
+
 /// The exit code for invalid arguments.
 const USAGE_EXIT_CODE: u8 = 2;
 
@@ -14,7 +16,7 @@ const USAGE_EXIT_CODE: u8 = 2;
 ///
 /// Returns the exit code, after printing the help, the version or a usage error.
 pub fn parse<T: FromArgMatches>(program: Command) -> Result<T, ExitCode> {
-    let parsed = program.try_get_matches().and_then(|matches| T::from_arg_matches(&matches));
+    let parsed = program.try_get_matches_from(os::arguments()).and_then(|matches| T::from_arg_matches(&matches));
     parsed.map_err(|error| report_usage_error(&error))
 }
 
@@ -22,15 +24,14 @@ pub fn parse<T: FromArgMatches>(program: Command) -> Result<T, ExitCode> {
 fn report_usage_error(error: &clap::Error) -> ExitCode {
     match error.kind() {
         ErrorKind::DisplayHelp | ErrorKind::DisplayVersion | ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand => {
-            // Ignore write errors, such as a closed pipe.
-            let _ = error.print();
+            os::print_help(error);
             if error.kind() == ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand {
                 return ExitCode::from(USAGE_EXIT_CODE);
             }
             ExitCode::SUCCESS
         }
         _ => {
-            eprintln!("quorumscope: {} (see --help)", to_single_line(error));
+            os::print_error(&format!("quorumscope: {} (see --help)", to_single_line(error)));
             ExitCode::from(USAGE_EXIT_CODE)
         }
     }
