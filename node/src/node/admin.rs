@@ -177,8 +177,8 @@ impl<S: StateMachine> Handle<S> {
         self.connection.activate_version(S::VERSION, self.deadline()).instrument(span).await
     }
 
-    /// Takes a snapshot of everything that this node has applied, which compacts its log. Returns the snapshot's index.
-    /// A quorum must confirm the state first.
+    /// Takes a snapshot of everything that this node has applied, which compacts its log. Returns the snapshot's index
+    /// once it is durable. A quorum must confirm the state first.
     ///
     /// # Errors
     /// [`Rejection::Unsupported`] under a Byzantine protocol, whose replicas take snapshots together, and

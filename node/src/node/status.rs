@@ -41,7 +41,7 @@ pub struct Status {
     pub commit_index: LogIndex,
     /// The index of the last applied entry.
     pub applied_index: LogIndex,
-    /// The index of the last snapshot, or 0 if there is none.
+    /// The index of the last durable snapshot, or 0 if there is none.
     pub snapshot_index: LogIndex,
     /// Why the latest attempt to save the state has failed, or to export it for a peer. The node keeps serving and tries
     /// again, but its log grows meanwhile. Under a Byzantine protocol, see [`Handle::propose_repair`].

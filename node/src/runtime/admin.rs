@@ -134,7 +134,7 @@ impl Administrator<'_> {
         self.wait_until(|observation| observation.status.leader == Some(to)).await
     }
 
-    /// Waits until the local replica has a snapshot of everything that it had applied before the call.
+    /// Waits until the local replica has a durable snapshot of everything that it had applied before the call.
     pub async fn snapshot(&self) -> Result<Observation, AdminError> {
         if self.protocol.is_byzantine() {
             let feature = "on-demand snapshots; it takes snapshots at checkpoints";

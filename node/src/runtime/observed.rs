@@ -29,9 +29,9 @@ pub struct Observation {
     pub catching_up_to: Option<LogIndex>,
     /// The membership as of the applied index.
     pub members: Membership,
-    /// The index of the latest snapshot, or 0 if there is none.
+    /// The index of the latest durable snapshot, or 0 if there is none.
     pub snapshot_index: LogIndex,
-    /// The size of the latest snapshot's data in bytes.
+    /// The size of that snapshot's data in bytes.
     pub snapshot_bytes: u64,
     /// The failure of the latest attempt to take a snapshot, if it has failed.
     pub snapshot_failure: Option<SnapshotFailure>,

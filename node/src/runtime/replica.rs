@@ -214,8 +214,8 @@ impl<P: NativeProtocol> Replica<P> {
 
         let disk = store.disk();
         executor.configure(|protocol: &mut P| protocol.spool_to(Arc::new(disk.clone())));
-        let (writer, write_progress) =
-            Writer::start(store, Arc::clone(&wakeup)).map_err(|error| StartError::Thread(error.kind()))?;
+        let (writer, write_progress) = Writer::start(store, image.snapshot.as_deref(), Arc::clone(&wakeup))
+            .map_err(|error| StartError::Thread(error.kind()))?;
         let driver_settings = driver::Settings {
             node,
             family: P::FAMILY,

@@ -6,7 +6,7 @@ use quorumscope_core::driver::{DiskPressure, Driver, Request};
 use quorumscope_core::machine::user;
 use quorumscope_core::membership::MembershipChange;
 use quorumscope_core::record::Body;
-use quorumscope_core::types::{LogIndex, MonoTime, NodeId};
+use quorumscope_core::types::{MonoTime, NodeId};
 use tokio::sync::oneshot;
 
 use super::Replica;
@@ -100,7 +100,7 @@ impl<P: NativeProtocol> Replica<P> {
 
     pub(super) fn observe(&self, now: MonoTime, disk_pressure: &DiskPressure) -> Observation {
         let health = self.query_driver(Driver::health);
-        let snapshot = self.executor.snapshot();
+        let snapshot = self.writer.durable_snapshot();
         let peers = self.peers.iter().flat_map(|peers| peers.list());
         Observation {
             group: self.group,
@@ -108,8 +108,8 @@ impl<P: NativeProtocol> Replica<P> {
             last_index: self.executor.log().last_index(),
             catching_up_to: health.catching_up_to,
             members: self.members().clone(),
-            snapshot_index: snapshot.map_or(LogIndex::ZERO, |snapshot| snapshot.meta.index),
-            snapshot_bytes: snapshot.map_or(0, |snapshot| snapshot.data.len() as u64),
+            snapshot_index: snapshot.index,
+            snapshot_bytes: snapshot.bytes,
             snapshot_failure: self.state.snapshot_failure.clone(),
             export_error: self.state.exports.as_ref().and_then(|exports| exports.error.clone()),
             pending: self.driver.pending() as u64,

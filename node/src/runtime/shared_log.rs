@@ -32,7 +32,8 @@ impl SharedWriter {
     pub(super) fn start(log: SharedLog, wakeup: Arc<Notify>) -> Result<Self, StartError> {
         let router = Router::new(log.last_index, log.round_bytes());
         let disk = log.store.disk();
-        let (writer, progress) = Writer::start(log.store, wakeup).map_err(|error| StartError::Thread(error.kind()))?;
+        let (writer, progress) =
+            Writer::start(log.store, None, wakeup).map_err(|error| StartError::Thread(error.kind()))?;
         Ok(Self { router, turn_progress: WriteProgress::default(), is_space_low: false, writer, progress, disk })
     }
 

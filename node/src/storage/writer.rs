@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use quorumscope_core::executor::{FrozenState, LogApplier, StopReason};
 use quorumscope_core::machine::stream::Stream;
-use quorumscope_core::snapshot::{Blob, TakenSnapshot};
+use quorumscope_core::snapshot::{Blob, Snapshot, TakenSnapshot};
 use quorumscope_core::storage::Write;
 use quorumscope_core::types::{Digest, LogIndex, MonoTime, WriteId};
 use tokio::sync::{Notify, watch};
@@ -45,6 +45,20 @@ pub(crate) struct Writer<H> {
     disk: Disk,
     /// The writes that are not durable yet, oldest first.
     pending_writes: VecDeque<PendingWrites>,
+    durable_snapshot: StoredSnapshot,
+}
+
+/// The index and the size of a snapshot. Both are 0 if there is none.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct StoredSnapshot {
+    pub(crate) index: LogIndex,
+    pub(crate) bytes: u64,
+}
+
+impl From<&Snapshot> for StoredSnapshot {
+    fn from(snapshot: &Snapshot) -> Self {
+        Self { index: snapshot.meta.index, bytes: snapshot.data.len() as u64 }
+    }
 }
 
 /// The writes of one call to `track`.
@@ -52,6 +66,8 @@ pub(crate) struct Writer<H> {
 struct PendingWrites {
     last_write_id: WriteId,
     queued_at: MonoTime,
+    /// The last snapshot among them.
+    snapshot: Option<StoredSnapshot>,
 }
 
 #[derive(Debug)]
@@ -69,15 +85,21 @@ struct Queue<H> {
 
 impl<H: Send + 'static> Writer<H> {
     /// Starts the thread, which signals `wakeup` after each report. The channel closes once the thread has released
-    /// the store.
+    /// the store. `snapshot` is the one that the store already holds.
     pub(crate) fn start(
         store: impl Store<H>,
+        snapshot: Option<&Snapshot>,
         wakeup: Arc<Notify>,
     ) -> std::io::Result<(Self, watch::Receiver<WriteProgress>)> {
         let queue = Mutex::new(Queue { writes: Vec::new(), format: None, is_closed: false });
         let shared = Arc::new(SharedQueue { queue, changed: Condvar::new() });
         let (progress_sender, progress) = watch::channel(WriteProgress::default());
-        let writer = Self { shared: Arc::clone(&shared), disk: store.disk(), pending_writes: VecDeque::new() };
+        let writer = Self {
+            shared: Arc::clone(&shared),
+            disk: store.disk(),
+            pending_writes: VecDeque::new(),
+            durable_snapshot: snapshot.map(StoredSnapshot::from).unwrap_or_default(),
+        };
         std::thread::Builder::new().name("writer".into()).spawn(move || {
             if let Err(error) = shared.write_batches(store, &progress_sender, &wakeup) {
                 progress_sender.send_modify(|progress| progress.error = Some(error));
@@ -98,7 +120,8 @@ impl<H> Writer<H> {
     /// Starts tracking writes as pending, whichever store they are routed to.
     pub(crate) fn track(&mut self, now: MonoTime, writes: &[Write<H>]) {
         if let Some(last) = writes.last() {
-            self.pending_writes.push_back(PendingWrites { last_write_id: last.write_id, queued_at: now });
+            let snapshot = writes.iter().rev().find_map(|write| write.snapshot.as_deref()).map(StoredSnapshot::from);
+            self.pending_writes.push_back(PendingWrites { last_write_id: last.write_id, queued_at: now, snapshot });
         }
     }
 
@@ -111,7 +134,14 @@ impl<H> Writer<H> {
 
     /// Marks all writes up to `write_id` as durable.
     pub(crate) fn on_written(&mut self, write_id: WriteId) {
-        while self.pending_writes.pop_front_if(|pending| pending.last_write_id <= write_id).is_some() {}
+        while let Some(written) = self.pending_writes.pop_front_if(|pending| pending.last_write_id <= write_id) {
+            self.durable_snapshot = written.snapshot.unwrap_or(self.durable_snapshot);
+        }
+    }
+
+    /// The newest snapshot that would survive a crash.
+    pub(crate) fn durable_snapshot(&self) -> StoredSnapshot {
+        self.durable_snapshot
     }
 
     pub(crate) fn is_idle(&self) -> bool {

@@ -133,6 +133,27 @@ async fn requested_snapshot_waits_for_running_snapshot() {
     }
 }
 
+#[tokio::test]
+async fn requested_snapshot_is_reported_once_durable() {
+    for protocol in [ProtocolKind::Raft, ProtocolKind::Paxos] {
+        let cluster = Cluster::start(1, protocol, |config| config.server.allow_faults = true).await;
+        cluster.client().set("x", "1", None).await.unwrap();
+        let snapshot_index = async || cluster.request(0, "GET /raft/status", "").await.json["snapshot_index"].as_u64();
+
+        cluster.request(0, "PUT /faults", r#"{"disk_hangs":true}"#).await;
+        let repair = async {
+            let is_created = |metrics: &str| metrics.contains("consensus_snapshots_total 1\n");
+            wait_until(async || is_created(&cluster.request(0, "GET /metrics", "").await.text)).await;
+            let index = snapshot_index().await;
+            cluster.request(0, "PUT /faults", "{}").await;
+            index
+        };
+        let (response, index_before_repair) = tokio::join!(cluster.request(0, "POST /raft/snapshot", ""), repair);
+        assert_eq!(index_before_repair, Some(0));
+        assert_eq!((response.status, response.json["index"].as_u64()), (200, snapshot_index().await));
+    }
+}
+
 /// Covers leadership transfer, full disks, a membership change, a format upgrade and loss of quorum.
 #[tokio::test]
 async fn health_tracks_admin_operations_and_faults() {
