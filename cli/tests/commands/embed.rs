@@ -121,9 +121,10 @@ fn hydrating_page_keeps_its_body() {
 #[test]
 fn names_and_text_inject_no_markup() {
     let scenario = "name = '<u>\"'\nnodes = 3\nuntil = '400ms'\nnode.n1.name = '</text><u>'\nzones = { '<u>' = ['n1'] }\n\
-        #: 1ms <u> [x](https://example.org/\"><u>) `<u>`\n#: switch <u>: [<u>] | \"\nseed = 1 #: 1 | 2\n#: outcome leader values";
+        #: 1ms <u> [<u>](https://example.org/) `<u>`\n#: switch <u>: [<u>] | \"\nseed = 1 #: 1 | 2\n#: outcome leader values";
     let site = site_with("embed-markup", &[("index.html", &block("src=a.toml")), ("a.toml", scenario)]);
-    embed(&site);
+    let (code, report) = embed(&site);
+    assert_eq!(code, 0, "{report}");
     let page = read(&site, "index.html");
     assert!(page.contains("qs-poster") && page.contains("&lt;u&gt;") && !page.contains("<u>"), "{page}");
 }
@@ -145,6 +146,7 @@ fn each_mistake_is_reported_with_its_page() {
         ("\nnodez = 3", "line 2"),
         ("\nuntil = '1s'\n#: 2s Too late.", "after the end"),
         ("\nuntil = '1s'\n#: 1s [A link](ftp://example.org)", "not allowed"),
+        ("\nuntil = '1s'\n#: 1s [A link](https://example.org/&quot;&gt;)", "not allowed"),
         ("\nuntil = '1s'\nstep = [{ at = '1ms', crash = 'leader' }]", "skipped"),
         (expectation, "Nodes = 2: the expectation"),
     ] {
@@ -155,7 +157,7 @@ fn each_mistake_is_reported_with_its_page() {
         let problem = problems[0].as_str().unwrap();
         assert!(code == 1 && problems.len() == 1 && problem.contains("index.html, figure 2"), "{report}");
         assert!(problem.contains(message), "{problem}");
-        assert!(read(&site, "index.html").contains("qs-poster"), "the first figure is ready");
+        assert!(read(&site, "index.html") == page && !site.join("quorum-scope.js").exists(), "{options}");
     }
 }
 

@@ -139,6 +139,10 @@ fn bad_input_gets_the_same_error_and_writes_nothing() {
         assert!(matches!(code, Some(2 | 3)) && stderr.lines().count() == 1, "{line}: {stderr}");
         assert_eq!(after.len(), files.len(), "{line}");
     }
+
+    let page = "<pre>#: quorum-scope scenario=split-brain</pre><pre>#: quorum-scope src=broken.toml</pre>";
+    let Outcome { code, files: after, .. } = compare("npm-errors", "embed .", &[files[0], ("index.html", page)]);
+    assert_eq!((code, after.len(), &*after[Path::new("index.html")]), (Some(1), 2, page.as_bytes()));
 }
 
 #[test]

@@ -2,7 +2,7 @@
 //!
 //! The command works on a generator's output, so it needs no plug-in for any of them. `page` finds the figures in the
 //! HTML, `content` checks each, `poster` draws it, `film` records its first seconds, and `files` copies what the
-//! browser needs. All figures are checked before anything is written.
+//! browser needs. Nothing is written unless all figures pass their checks.
 
 mod content;
 mod files;
@@ -39,7 +39,7 @@ Examples:
 
 Exit codes:
   0  every figure is ready
-  1  a figure cannot run, an expectation fails, or a lesson or a challenge fails its check; the other figures are ready
+  1  a figure cannot run, an expectation fails, or a lesson or a challenge fails its check; nothing is written
   2  the directory has no HTML pages
   4  nothing failed, but an expectation is undecided; all figures are ready";
 
@@ -243,8 +243,8 @@ impl<'a> Embedder<'a> {
         Ok(Some(Preparation { poster: poster.markup.clone(), attributes, has_answers }))
     }
 
-    /// Writes the files, and reports.
-    fn finish(self, assets: &Assets<'_>) -> Result<ExitCode, Failure> {
+    /// Writes the pages and the files that they need. Returns the names of the latter.
+    fn write(&self, assets: &Assets<'_>) -> Result<Vec<String>, Failure> {
         let mut files = Vec::new();
         for script in &self.scripts {
             files.extend(files::read_assets(assets, script, self.needs)?);
@@ -260,30 +260,39 @@ impl<'a> Embedder<'a> {
         for (name, html) in &self.pages {
             self.site.write(name, html.as_bytes())?;
         }
+        Ok(files.into_iter().map(|(name, _)| name).collect())
+    }
 
-        let figure_count = self.checked.values().filter(|checked| checked.is_ok()).count();
+    /// Changes the site if it has no problem, and reports.
+    fn finish(self, assets: &Assets<'_>) -> Result<ExitCode, Failure> {
+        let is_ready = self.problems.is_empty();
+        let files = if is_ready { self.write(assets)? } else { Vec::new() };
+        let pages = if is_ready { self.pages.iter().map(|(name, _)| name).collect() } else { Vec::new() };
+        let figure_count = if is_ready { self.checked.len() } else { 0 };
         let mut text = String::new();
         // Writing to a string cannot fail.
         for line in self.notes.iter().chain(&self.undecided).chain(&self.problems) {
             let _ = writeln!(text, "{}", line.replace('\n', " "));
         }
-        let _ = write!(
-            text,
-            "figures with posters: {figure_count}; pages changed: {}; files added: {}; problems: {}",
-            self.pages.len(),
-            files.len(),
-            self.problems.len(),
-        );
+        text += &if is_ready {
+            format!(
+                "figures with posters: {figure_count}; pages changed: {}; files added: {}",
+                pages.len(),
+                files.len()
+            )
+        } else {
+            format!("problems: {}; nothing was written", self.problems.len())
+        };
         let json = json!({
             "figures": figure_count,
-            "pages": self.pages.iter().map(|(name, _)| name).collect::<Vec<_>>(),
-            "files": files.iter().map(|(name, _)| name).collect::<Vec<_>>(),
+            "pages": pages,
+            "files": files,
             "problems": self.problems,
             "undecided": self.undecided,
             "notes": self.notes,
         });
         self.arguments.format.print(Output::new(json, text))?;
-        Ok(report::exit_code(!self.problems.is_empty(), !self.undecided.is_empty()))
+        Ok(report::exit_code(!is_ready, !self.undecided.is_empty()))
     }
 }
 
