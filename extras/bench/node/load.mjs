@@ -10,7 +10,6 @@ import { launch, serve } from "../../../wasm/package/element/test/harness.mjs";
 
 /** In milliseconds and bytes per second. */
 const SLOW_LINK = { offline: false, latency: 150, downloadThroughput: 200_000, uploadThroughput: 93_750 };
-/** By steps, the picture rests until its first caption can have been read. */
 const FIGURES = { "by-steps": "autoplay", continuous: "autoplay speed=1" };
 
 /** Serves the page and a prepared figure, with every file compressed. */

@@ -61,8 +61,9 @@ export class Player {
   /** Whether the figure still shows its initial preview frame. If so, `play` first seeks to the start. */
   #opening = false;
   /**
-   * The caption that replaces the narration. `remaining` is in real milliseconds.
-   * @type {{ spans: Span[], remaining: number, isError?: boolean } | undefined}
+   * The caption that replaces the narration. `remaining` is in real milliseconds. The picture does not rest for the
+   * author's caption at the start.
+   * @type {{ spans: Span[], remaining: number, isError?: boolean, isOpening?: boolean } | undefined}
    */
   #caption;
   #visible = false;
@@ -210,7 +211,7 @@ export class Player {
 
   async play() {
     if (this.#opening || this.time >= this.#info.end) await this.seek(this.#info.start);
-    else if (this.time > this.#info.start) this.#caption = undefined;
+    else if (!this.#caption?.isOpening) this.#caption = undefined;
     this.#setState("playing");
   }
 
@@ -329,13 +330,16 @@ export class Player {
    * @param {Error} error
    */
   showError({ message }) {
-    this.#showMessage([{ text: message }], true);
+    this.#showMessage([{ text: message }], { isError: true });
     this.refresh();
   }
 
-  /** @param {Span[]} parts */
-  #showMessage(parts, isError = false) {
-    this.#caption = { spans: parts, remaining: plainText(parts).split(" ").length * READING_MS_PER_WORD, isError };
+  /**
+   * @param {Span[]} parts
+   * @param {{ isError?: boolean, isOpening?: boolean }} [kind]
+   */
+  #showMessage(parts, kind) {
+    this.#caption = { spans: parts, remaining: plainText(parts).split(" ").length * READING_MS_PER_WORD, ...kind };
   }
 
   /** Returns the URL fragment that opens the run at the current time in Quorumscope. */
@@ -392,7 +396,7 @@ export class Player {
     this.#marks = this.#figure.marks();
     this.#caption = undefined;
     const mark = this.#marks.find(({ at, kind }) => at === time && kind === "caption");
-    if (mark) this.#showMessage(spans(mark.caption));
+    if (mark) this.#showMessage(spans(mark.caption), { isOpening: time === this.#info.start });
   }
 
   /** @param {number} now */
@@ -418,7 +422,7 @@ export class Player {
    */
   #step(elapsed) {
     const bySteps = this.#playsBySteps();
-    const rests = bySteps && this.#caption;
+    const rests = bySteps && this.#caption && !this.#caption.isOpening;
     const next = rests ? this.time : this.#figure.advance(this.time, elapsed * this.#speed(), bySteps);
     if (this.#caption) this.#caption.remaining -= elapsed;
     // Without a caption, this compares undefined, which is false.

@@ -3,7 +3,7 @@
 //! The narrator divides the run into steps (`captions::steps`). The picture rests at the end of a step, where it agrees
 //! with the sentence, and then travels to the end of the next one. The sentence stays during that journey, because it
 //! reports the past. So the journey counts as reading time. A write does not rest: its sentences announce messages, and
-//! these travel for as long as the reading takes.
+//! these travel for as long as the reading takes. Nor does a figure rest at its start, where it would seem not to play.
 
 use core::ops::Range;
 
@@ -38,8 +38,8 @@ pub struct Reading {
     unread_ms: f64,
     /// The milliseconds for which the picture has been travelling to the next step.
     travelled_ms: f64,
-    /// Whether the sentence is about a phase of a write.
-    is_write: bool,
+    /// Whether the journey begins at once, and lasts at least as long as the reading.
+    travels_at_once: bool,
     /// The reason that is being read for the first time, or else empty.
     new_reason: String,
     /// The reasons that have stayed long enough to be read, oldest first.
@@ -59,7 +59,22 @@ impl Reading {
             self.unread_ms += LONGEST_FRAME_MS;
         }
         self.travelled_ms = 0.0;
-        self.is_write = *topic == Some(Topic::Write);
+        self.travels_at_once = *topic == Some(Topic::Write);
+    }
+
+    /// Starts to read the narrator's `caption` at the start of a figure.
+    pub fn begin_opening(&mut self, caption: &Caption) {
+        self.begin(caption);
+        self.travels_at_once = true;
+    }
+
+    /// Starts to read an author's caption of `word_count` words at the start of a figure. The journey takes exactly that
+    /// time, so that no other sentence appears for a moment before the first step.
+    pub fn begin_authors_opening(&mut self, word_count: usize) {
+        self.new_reason.clear();
+        self.unread_ms = word_count as f64 * MS_PER_WORD;
+        self.travelled_ms = MAX_TRAVEL_MS;
+        self.travels_at_once = true;
     }
 
     /// Starts to read a text of `word_count` words that is not the narrator's.
@@ -74,7 +89,7 @@ impl Reading {
         let is_read = self.read_for(frame_ms);
         let distance = destination - now;
         let mut travel_ms = (distance / speed.span(1.0)).min(MAX_TRAVEL_MS - self.travelled_ms);
-        if self.is_write && distance > Micros::ZERO {
+        if self.travels_at_once && distance > Micros::ZERO {
             travel_ms = travel_ms.max(self.unread_ms);
         }
         if travel_ms <= frame_ms {

@@ -22,6 +22,7 @@ use crate::narration::{self, READING_MS};
 use crate::outcome::{FinishedRun, Outcome};
 use crate::pacing::Reading;
 use crate::recording::{Event, EventKind, Recording};
+use crate::rich_text;
 use crate::scene::lanes;
 use crate::scene::layout::TRANSITION_MS;
 use crate::scene::motion::{Loss, Micros, Pace};
@@ -59,6 +60,10 @@ pub struct Figure {
     shown: Shown,
     /// The reader's progress with the sentence that playback by steps has shown last.
     reading: (Caption, Reading),
+    /// Whether playback by steps was last at the start, so that the opening is already being read.
+    is_at_start: bool,
+    /// Whether the author's caption at the start hides the narrator's sentence.
+    shows_authors_opening: bool,
     pending_command: Option<PendingCommand>,
     animation: Option<AnimationJob>,
 }
@@ -94,6 +99,8 @@ impl Figure {
             label_history: LabelHistory::default(),
             shown: Shown::default(),
             reading: Default::default(),
+            is_at_start: false,
+            shows_authors_opening: false,
             pending_command: None,
             animation: None,
         })
@@ -163,7 +170,8 @@ impl Figure {
         target.min(next_stop).max(at)
     }
 
-    /// Like [`advance`](Self::advance), but each step of the narrator stays until it can have been read.
+    /// Like [`advance`](Self::advance), but each step of the narrator stays until it can have been read. So does
+    /// an author's caption at the start. The caller rests for the later ones.
     pub fn advance_by_steps(&mut self, at: Time, real_ms: f64) -> Time {
         self.prepare(at);
         let caption = self.step_caption(at).unwrap_or_default();
@@ -173,7 +181,17 @@ impl Figure {
         let destination = next_stops.into_iter().flatten().fold(self.script.end, Time::min).max(at);
 
         let (shown, reading) = &mut self.reading;
-        if !caption.says_the_same_as(shown) {
+        let was_at_start = core::mem::replace(&mut self.is_at_start, at == self.script.start);
+        if self.is_at_start && !was_at_start {
+            let authors_opening = self.script.captions.iter().rfind(|(time, _)| *time == at);
+            self.shows_authors_opening = authors_opening.is_some();
+            match authors_opening {
+                Some((_, text)) => reading.begin_authors_opening(rich_text::word_count(text)),
+                None => reading.begin_opening(&caption),
+            }
+            *shown = caption;
+        } else if !caption.says_the_same_as(shown) {
+            self.shows_authors_opening = false;
             reading.begin(&caption);
             *shown = caption;
         }
@@ -183,6 +201,10 @@ impl Figure {
         };
         if reached == Micros::from(destination) {
             reading.end_journey();
+            if core::mem::take(&mut self.shows_authors_opening) {
+                // The sentence may still be the latest one, and has not been read.
+                *shown = Caption::default();
+            }
             return destination;
         }
         // Rounding must not bring the next sentence early.

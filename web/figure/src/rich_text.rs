@@ -24,6 +24,12 @@ pub fn plain(text: &str) -> String {
     spans(text).into_iter().map(|span| span.text).collect()
 }
 
+/// Counts the words that a reader sees in `text`.
+#[must_use]
+pub fn word_count(text: &str) -> usize {
+    plain(text).split(' ').count()
+}
+
 /// Returns an error message for each link in `text` that is shown literally because of its URL.
 #[must_use]
 pub fn link_problems(text: &str) -> Vec<String> {

@@ -238,7 +238,9 @@ fn playback_by_steps_leaves_time_to_read_each_sentence() {
         let Script { start, end, .. } = *figure.script();
         while !figure.prepare(end) {}
         let mut at = start;
-        let mut sentences = vec![(figure.narration(at, true), 0.0)];
+        let opening = figure.script().captions.iter().find(|(at, _)| *at == start).map(|(_, text)| text.clone());
+        let first_sentence = figure.narration(at, true);
+        let mut sentences = vec![(first_sentence.clone(), 0.0)];
         while at < end {
             at = figure.advance_by_steps(at, FRAME_MS);
             let (shown, shown_ms) = sentences.last_mut().expect("it is not empty");
@@ -251,11 +253,29 @@ fn playback_by_steps_leaves_time_to_read_each_sentence() {
         }
 
         assert!(sentences.len() > 5, "{name}: {sentences:#?}");
+        sentences[0].0 = opening.unwrap_or(first_sentence);
         for (index, (text, shown_ms)) in sentences[..sentences.len() - 1].iter().enumerate() {
             let (headline, reason) = text.split_once(". ").unwrap_or((text, ""));
             let is_given = sentences[..index].iter().any(|(earlier, _)| earlier.ends_with(reason));
             let word_count = if is_given { headline } else { text }.split_whitespace().count();
             assert!(*shown_ms >= word_count as f64 * 250.0, "{name}: {shown_ms} ms for {text}");
+        }
+    }
+}
+
+#[test]
+fn playback_by_steps_moves_while_the_opening_is_read() {
+    // The first has a caption of its author, and the second begins with a sentence of the narrator.
+    for name in ["split-brain", "quorum-loss"] {
+        let mut figure = prepared_figure(name, Time(0));
+        let Script { start, end, .. } = *figure.script();
+        while !figure.prepare(end) {}
+        // A figure may loop.
+        for _ in 0..2 {
+            let times: Vec<_> =
+                std::iter::successors(Some(start), |at| Some(figure.advance_by_steps(*at, 100.0))).take(20).collect();
+            assert!(times.is_sorted_by(|first, second| first < second), "{name}: {times:?}");
+            assert!(figure.next_step(start).is_some_and(|step| times[19] < step), "{name}: {times:?}");
         }
     }
 }

@@ -37,6 +37,8 @@ struct Playback<'a> {
     is_playing: bool,
     /// The markup of the text that replaces the narration, and the milliseconds for which it stays.
     message: Option<(String, f64)>,
+    /// Whether that text is the author's caption at the start, for which the picture does not rest.
+    is_message_opening: bool,
 }
 
 /// Returns the contents of a film for each of `pictures`.
@@ -45,8 +47,15 @@ pub fn record(script: &Script, options: &Options, pictures: &[FrameOptions]) -> 
     // The pace of a step depends on the time of the next one.
     while !figure.prepare(script.end) {}
     let at = figure.script().start;
-    let mut playback =
-        Playback { figure, speed: options.speed()?, stops: options.stops(), at, is_playing: true, message: None };
+    let mut playback = Playback {
+        figure,
+        speed: options.speed()?,
+        stops: options.stops(),
+        at,
+        is_playing: true,
+        message: None,
+        is_message_opening: false,
+    };
     playback.show_caption();
     let mut moments = vec![playback.moment()];
     while playback.is_playing && moments.len() < OPENING_FRAMES {
@@ -87,7 +96,7 @@ impl Playback<'_> {
         let from = self.at;
         let next = match self.speed {
             Some(speed) => self.figure.advance(from, FRAME_MS * speed),
-            None if self.message.is_some() => from,
+            None if self.message.is_some() && !self.is_message_opening => from,
             None => self.figure.advance_by_steps(from, FRAME_MS),
         };
         if let Some((_, remaining_ms)) = &mut self.message {
@@ -116,8 +125,8 @@ impl Playback<'_> {
         let Some((_, text)) = self.figure.script().captions.iter().rfind(|(at, _)| *at == self.at) else {
             return false;
         };
-        let word_count = rich_text::plain(text).split(' ').count();
-        self.message = Some((poster::rich_text(text), word_count as f64 * MS_PER_WORD));
+        self.message = Some((poster::rich_text(text), rich_text::word_count(text) as f64 * MS_PER_WORD));
+        self.is_message_opening = self.at == self.figure.script().start;
         true
     }
 

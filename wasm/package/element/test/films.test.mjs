@@ -86,6 +86,18 @@ onScreens([{ viewport: { width: 1100, height: 800 } }, { viewport: { width: 390,
   }
 });
 
+test("a figure moves while its opening caption is read", async ({ page, visit }) => {
+  await page.addInitScript(controlClock);
+  await visit(block(`autoplay start=550ms\n${SCENARIO}`));
+  await events(page, "play");
+  await page.evaluate(() => play(500));
+  await page.getByRole("button", { name: "Pause" }).click();
+  await page.locator("quorum-scope").evaluate((figure) => figure.play());
+  await page.evaluate(() => play(500));
+  expect(await page.locator("quorum-scope").evaluate((figure) => figure.time)).toBeGreaterThan(550);
+  await expect(page.locator("#text")).toHaveText("The leader is about to crash.");
+});
+
 test("a film plays before the page's load event, and obeys early clicks", async ({ page, visitPrepared }) => {
   await hold(page, "**/slow.png");
   const release = await hold(page, "**/*.wasm");
@@ -225,7 +237,7 @@ test("frames are limited to 60 a second, and to 30 after a minute without input"
 
 test("a playing figure keeps its elements, and changes none while it rests", async ({ page, visit }) => {
   await page.addInitScript(controlClock);
-  await visit(block(`autoplay start=550ms\n${SCENARIO}`));
+  await visit(block(`autoplay start=549ms pause-at=none\n${SCENARIO}`));
   await events(page, "play");
   const countChanges = async (figure, duration) => {
     const observer = new MutationObserver(() => {});
@@ -236,8 +248,9 @@ test("a playing figure keeps its elements, and changes none while it rests", asy
     return { all: changes.length, added: changes.flatMap(({ addedNodes }) => [...addedNodes]).length };
   };
   const figure = page.locator("quorum-scope");
-  await figure.evaluate(countChanges, 200);
-  // The opening caption takes 1.5 s to read.
+  while (!(await page.evaluate(() => seen.events.some(({ type }) => type === "caption"))))
+    await page.evaluate(() => play(100));
+  // The caption takes 1.5 s to read.
   expect(await figure.evaluate(countChanges, 1_000)).toEqual({ all: 0, added: 0 });
   const { all, added } = await figure.evaluate(countChanges, 9_000);
   expect(all).toBeGreaterThan(200);
