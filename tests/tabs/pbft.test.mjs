@@ -8,6 +8,7 @@ import {
   screenshot,
   stateOf,
   test,
+  textOf,
   theme,
   until,
   untilMember,
@@ -44,14 +45,18 @@ async function behave(phone, name) {
 
 /** Rewinds to the tab's last message of this kind, and finds it in flight. A busy machine may draw no frame of it live. */
 async function replay(page, kind) {
+  // The list renders only the rows near the cursor, and each further view change adds many. So the search is narrow.
+  const label = `n4 → n3: ${kind} `;
   await page.$eval(
     "[data-testid=event-filter]",
     (field, value) => Object.assign(field, { value }).dispatchEvent(new InputEvent("input", { bubbles: true })),
-    `n4 ${kind}`,
+    `n4 n3 ${kind}`,
   );
-  const pick = (rows, kind) => !rows.findLast((row) => row.textContent.includes(`n4 → n3: ${kind} `)).click();
-  await until(`the tab's ${kind} in the list`, () => page.$$eval("[data-testid=event-list] li", pick, kind));
-  await untilText(page, "[data-testid=event-list] .selected", new RegExp(kind));
+  const pick = (rows, label) => rows.findLast((row) => row.textContent.includes(label)).click();
+  await until(`the tab's ${kind} is selected`, async () => {
+    await page.$$eval("[data-testid=event-list] li", pick, label);
+    return (await textOf(page, "[data-testid=event-list] .selected")).includes(label);
+  });
   await page.waitForSelector(".ring .message.selected");
 }
 
@@ -100,7 +105,11 @@ for (const engine of ENGINES) {
     await behave(tab, "forge");
     await untilText(live, "[data-testid=rejections]", /n4.*signature/);
     await behave(tab, "equivocate");
-    await untilText(tab, "#doing", /convicted you/);
+    await until("the conviction", async () => {
+      // View changes time out if the tab's disk is slow, so it may be the primary. Then it needs a write to lie about.
+      if ((await stateOf(tab)).leader === 4) await call(tab, "set", "x", "Gouda");
+      return /convicted you/.test(await textOf(tab, "#doing"));
+    });
     await screenshot(live, `pbft-${engine}-rejections`);
     await screenshot(tab, `pbft-${engine}-attacker`);
     assert.deepEqual(await axe(tab), []);
