@@ -86,7 +86,10 @@ fn generated_scenarios_get_the_same_posters_and_verdicts() {
         let files = [("site/a.toml", &*scenario.to_toml()), ("site/index.html", &page)];
         let dir_name = format!("npm-seed-{seed}");
         let embedded = compare(&dir_name, "embed site --json", &files);
-        assert!(lossy_text(&embedded.files[Path::new("site/index.html")]).contains("qs-poster"), "{seed}");
+        let has_poster = lossy_text(&embedded.files[Path::new("site/index.html")]).contains("qs-poster");
+        // A generated step may be impossible, which `embed` reports and `figure` skips.
+        assert!(has_poster || embedded.stdout.contains("skipped"), "{seed}: {}", embedded.stdout);
+        assert!(compare(&dir_name, "figure site/a.toml", &files).stdout.contains("<svg"), "{seed}");
         assert!(compare(&dir_name, "run site/a.toml --json", &files).stdout.contains("\"digest\""), "{seed}");
     }
 }
