@@ -176,6 +176,26 @@ fn unconfirmed_expectation_is_not_a_success() {
 }
 
 #[test]
+fn failed_write_keeps_the_page() {
+    let page = format!("{}<p>{}</p>", block("scenario=split-brain"), "Some text. ".repeat(10_000));
+    let site = site_with("embed-full-disk", &[("index.html", &page)]);
+    // A limit on the size of files stands in for a full disk. Only the page exceeds it.
+    let mut command = std::process::Command::new("sh");
+    command.args(["-c", "ulimit -f 64; trap '' XFSZ; exec \"$0\" embed site --web-dir web"]);
+    let output = command.arg(quorumscope_harness::command::binary()).current_dir(site.join("..")).output().unwrap();
+    assert!(output.status.code() == Some(3) && lossy_text(&output.stderr).contains("index.html"), "{output:?}");
+    assert!(read(&site, "index.html") == page);
+    assert!(fs::read_dir(&site).unwrap().all(|entry| entry.unwrap().path().extension().unwrap() != "part"));
+}
+
+#[test]
+fn link_out_of_the_site_is_not_followed() {
+    let site = site_with("embed-link", &[("index.html", &block("end=1s")), ("../other.css", "other")]);
+    std::os::unix::fs::symlink("../other.css", site.join("quorum-scope.css")).unwrap();
+    assert_eq!((embed(&site).0, &*read(&site, "../other.css")), (0, "other"));
+}
+
+#[test]
 fn directory_without_pages_is_rejected() {
     let site = site_with("embed-sources", &[("index.md", "")]);
     assert!(expect_error(&["embed", site.to_str().unwrap()]).contains("no HTML pages"));

@@ -105,14 +105,14 @@ impl Site {
         }
     }
 
-    /// Writes `contents`, unless the file already has them.
+    /// Writes `contents`, unless the file already has them. If that fails, the old file stays: a page may be its own source.
     pub fn write(&self, file: &str, contents: &[u8]) -> Result<(), Failure> {
         let path = self.path(file);
         if system::read(&path).is_ok_and(|old| old == contents) {
             return Ok(());
         }
-        let written =
-            os::create_dir_all(path.parent().unwrap_or(&self.root)).and_then(|()| system::write(&path, contents));
+        let written = os::create_dir_all(path.parent().unwrap_or(&self.root))
+            .and_then(|()| system::replace(&path, |partial_path| system::write(partial_path, contents)));
         written.map_err(|error| Failure::writing(&path, &error))
     }
 }

@@ -80,13 +80,8 @@ impl TraceWriter {
         if self.is_special {
             return self.write_to(&path, run).map_err(|error| Failure::writing(&path, &error));
         }
-        let partial_path = path.with_added_extension(format!("{}.part", os::process_id()));
-        if let Err(error) = self.write_to(&partial_path, run).and_then(|()| os::rename(&partial_path, &path)) {
-            // Best-effort cleanup: the temporary file may not have been created.
-            let _ = os::remove_file(&partial_path);
-            return Err(Failure::writing(&path, &error));
-        }
-        Ok(())
+        let written = quorumscope_cli_system::replace(&path, |partial_path| self.write_to(partial_path, run));
+        written.map_err(|error| Failure::writing(&path, &error))
     }
 
     fn write_to(self, path: &Path, run: &Run) -> io::Result<()> {
