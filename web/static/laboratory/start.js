@@ -90,9 +90,11 @@ function rendered(selector) {
  *
  * @param {HTMLElement} still
  * @param {import("../shell/film.js").Film} film
+ * @param {Element | null} lostFocus The element that had the keyboard's focus before the body was cleared.
  */
-async function keepUntilRunning(still, film) {
+async function keepUntilRunning(still, film, lostFocus) {
   document.body.append(still);
+  if (lostFocus instanceof HTMLElement) lostFocus.focus();
   await rendered(".app:not(.starting)");
   film.stop();
   if (film.elapsed > 0) {
@@ -104,6 +106,9 @@ async function keepUntilRunning(still, film) {
   const focused = still.querySelector(":focus-visible")?.getAttribute("data-action");
   still.remove();
   /** @type {HTMLElement | null} */ (document.querySelector(`.home [data-action="${focused}"]`))?.focus();
+  const link = lostFocus?.closest("shell-header a")?.getAttribute("href");
+  if (link && document.activeElement === document.body)
+    /** @type {HTMLElement | null} */ (document.querySelector(`shell-header a[href="${link}"]`))?.focus();
   const clicked = still.dataset.clicked && document.querySelector(`.home ${still.dataset.clicked}`);
   if (clicked) clicked.dispatchEvent(new MouseEvent("click", { bubbles: true }));
 }
@@ -113,15 +118,18 @@ async function keepUntilRunning(still, film) {
  *
  * @param {Promise<WebAssembly.Module>} compiled
  * @param {object} [host] The `Host` of `web/src/js/embed.rs`, in the frame of a `<quorum-scope>` element.
+ * @returns {Promise<Element | null>} The element that had the keyboard's focus, which the app has replaced.
  */
 export async function startApp(compiled, host) {
   let worker = startWorker();
   worker?.addEventListener("error", () => (worker = undefined));
   const module = await compiled;
   await init({ module_or_path: module });
+  const focused = document.querySelector(":focus-visible");
   // No `await` between these calls: the page must listen before the worker responds.
   worker?.postMessage(module);
   start(worker, host);
+  return focused;
 }
 
 /** Returns the URL that shows only the lesson or challenge, if another site has put its link into an iframe. */
@@ -140,8 +148,8 @@ export default async function () {
   if (location.hash.length > 1) still?.classList.add("elsewhere");
   // The frame of a `<quorum-scope>` shares this file, but has no placeholder. index.html has already loaded the module.
   const { film } = await import("./opening.js");
-  await startApp(compileApp());
-  if (still) keepUntilRunning(still, film);
+  const lostFocus = await startApp(compileApp());
+  if (still) keepUntilRunning(still, film, lostFocus);
   openPresenter();
   watchFiles();
 }
