@@ -15,6 +15,9 @@ process.stdout.on("error", ({ code, message }) => {
   process.exitCode = EXIT_ENVIRONMENT;
 });
 
+// The exit code must not depend on whether the error message could be written.
+process.stderr.on("error", () => {});
+
 initSync({ module: readFileSync(new URL("command_bg.wasm", import.meta.url)) });
 try {
   process.exitCode = execute(import.meta.dirname);

@@ -24,10 +24,16 @@ export function playFilm({ picture, response, isVisible, stop }, signal) {
   film.play(response, showPicture, (markup) => (caption.innerHTML = markup));
   if (stop.signal.aborted) film.stop();
   stop.signal.addEventListener("abort", () => film.stop());
-  signal.addEventListener("abort", () => {
+  const restorePoster = () => {
     film.stop();
+    film.elapsed = 0;
+    resizes.disconnect();
     screen.remove();
     caption.remove();
-  });
+  };
+  // A rotated phone shows the poster's other picture, and the engine must begin there.
+  const resizes = new ResizeObserver(() => picture.clientWidth === 0 && restorePoster());
+  resizes.observe(picture);
+  signal.addEventListener("abort", restorePoster);
   return film;
 }

@@ -482,7 +482,7 @@ export class Player {
       picture: this.#figure.patch(this.time, { ...style, playing, bySteps: this.#showsStep() }),
       nodes: this.#figure.nodes(this.time, style),
       text: outcome?.text ? [{ text: outcome.text }] : this.#captionText(),
-      stressed: Boolean(this.#caption) && !this.#opening && !outcome,
+      stressed: Boolean(this.#caption) && !this.#caption?.isOpening && !this.#opening && !outcome,
       outcome,
       offer: this.#offer(),
     });
@@ -496,7 +496,11 @@ export class Player {
     const { about, control } = this.#info;
     if (this.#caption) return this.#caption.spans;
     if (this.#opening && about) return spans(about);
-    return [{ text: this.#figure.narration(this.time, this.#showsStep()) || (control ? "" : STRINGS.hint) }];
+    // The episode's sentence would last only until the next frame.
+    const startsBySteps = this.#host.autoplay && this.#playsBySteps() && this.time < this.#info.end && !this.#opening;
+    return [
+      { text: this.#figure.narration(this.time, startsBySteps || this.#showsStep()) || (control ? "" : STRINGS.hint) },
+    ];
   }
 
   /** Returns the label of the button next to the caption, or "" if the figure is not waiting for the user. */

@@ -132,12 +132,12 @@ impl Playback<'_> {
 
     fn moment(&mut self) -> Moment {
         let script = self.figure.script();
-        let is_inside = script.start < self.at && self.at < script.end;
-        let shows_step = self.speed.is_none() && is_inside && self.message.is_none();
+        let narrates_step = self.speed.is_none() && self.at < script.end;
+        let shows_step = narrates_step && script.start < self.at && self.message.is_none();
         let caption = poster::outcome(self.figure, self.at).unwrap_or_else(|| {
             let text = match &self.message {
                 Some((markup, _)) => markup.clone(),
-                None => escape(&self.figure.narration(self.at, shows_step)),
+                None => escape(&self.figure.narration(self.at, narrates_step)),
             };
             format!("<span>{text}</span>")
         });

@@ -91,13 +91,14 @@ pub fn of_figure(figure: &mut Figure, options: &Options, allows_film: bool) -> R
     let height = options.height()?.unwrap_or((panel_height + CONTROLS_HEIGHT).max(300.0));
     let rows = if control.is_some() { CONTROLLED_ROWS } else { PLAIN_ROWS };
     let pictures = picture_options([panels, narrow_panels], height, &rows);
+    let starts_by_steps = options.get("autoplay").is_some() && options.speed()?.is_none();
     let mut parts = Parts {
         class: "qs-figure",
         data: if is_opening { " data-opening".into() } else { String::new() },
         height,
         title: options.get("label").unwrap_or(&figure.script().scenario.name).into(),
         pictures: draw(figure, at, &pictures),
-        caption: caption(figure, at, is_opening),
+        caption: caption(figure, at, is_opening, starts_by_steps),
         footer: String::new(),
     };
     if let Some(control) = control {
@@ -124,7 +125,7 @@ pub fn of_debugger(figure: &mut Figure, options: &Options) -> Result<Poster, Str
     let at = if options.get("start").is_some() { figure.script().start } else { preview_time(figure) };
     let name = figure.script().scenario.name.clone();
     while !figure.prepare(at) {}
-    let caption = caption(figure, at, true);
+    let caption = caption(figure, at, true, false);
     of_app(figure, at, vec![Panel::Cluster], &name, caption, options)
 }
 
@@ -191,7 +192,7 @@ pub fn outcome(figure: &mut Figure, at: Time) -> Option<String> {
     Some(format!("<span class=\"{class}\">{}</span>", escape(&outcome.text)))
 }
 
-fn caption(figure: &mut Figure, at: Time, is_opening: bool) -> String {
+fn caption(figure: &mut Figure, at: Time, is_opening: bool, by_steps: bool) -> String {
     if let Some(markup) = outcome(figure, at) {
         return markup;
     }
@@ -199,7 +200,7 @@ fn caption(figure: &mut Figure, at: Time, is_opening: bool) -> String {
     let text = match script.captions.iter().find(|(time, _)| *time == at) {
         Some((_, text)) => rich_text(text),
         None if is_opening && !script.scenario.about.is_empty() => rich_text(&script.scenario.about),
-        None => escape(&figure.narration(at, false)),
+        None => escape(&figure.narration(at, by_steps && at < figure.script().end)),
     };
     format!("<span>{text}</span>")
 }

@@ -139,6 +139,44 @@ test("Play continues from a film that has reached a pause", async ({ page, visit
   await events(page, "end");
 });
 
+test("the narrator's first sentence stays when a film begins", async ({ page, visitPrepared }) => {
+  await page.addInitScript(controlClock);
+  const release = await hold(page, "**/*.wasm");
+  await visitPrepared(block("scenario=pbft-two-liars autoplay"));
+  const sentence = await page.locator(".qs-caption > span:not(.qs-film)").textContent();
+  await expect(page.locator(".qs-caption > .qs-film")).toHaveText(sentence);
+  await page.evaluate(() => play(1_000));
+  await expect(page.locator(".qs-caption > .qs-film")).toHaveText(sentence);
+  release();
+  await page.locator("quorum-scope").evaluate((figure) => figure.reset());
+  await expect(page.locator("#text")).toHaveText(sentence);
+});
+
+test("a rotated phone returns to the poster, where the engine begins", async ({ page, visitPrepared }) => {
+  await page.addInitScript(controlClock);
+  await page.setViewportSize({ width: 390, height: 664 });
+  const release = await hold(page, "**/*.wasm");
+  await visitPrepared(block(`autoplay start=550ms\n${SCENARIO}`));
+  await expect(page.locator(".qs-film > svg")).toBeVisible();
+  await page.evaluate(() => play(3_000));
+  await page.setViewportSize({ width: 664, height: 390 });
+  await expect(page.locator(".qs-film")).toHaveCount(0);
+  release();
+  await events(page, "play");
+  expect(await page.locator("quorum-scope").evaluate((figure) => figure.time)).toBe(550);
+});
+
+for (const selector of ['[data-action="cut-network"]', 'shell-header a:text-is("Challenges")']) {
+  test(`the first screen keeps the keyboard's focus on ${selector}`, async ({ page }) => {
+    const release = await hold(page, "**/*.wasm");
+    await page.goto("/", { waitUntil: "domcontentloaded" });
+    await page.locator(selector).press("Shift");
+    release();
+    await expect(page.locator("#still")).toHaveCount(0);
+    await expect(page.locator(selector)).toBeFocused();
+  });
+}
+
 test("a paused film leaves the figure paused", async ({ page, visitPrepared }) => {
   const release = await hold(page, "**/*.wasm");
   await visitPrepared(block("scenario=split-brain autoplay"));
