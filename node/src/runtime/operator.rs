@@ -37,7 +37,8 @@ pub struct OperatorReport {
     pub(super) applied: LogIndex,
     /// The members as of `applied`.
     pub(super) members: Membership,
-    /// Whether only the voters of `members` decide the next entry. Paxos needs the old voters for another window.
+    /// Whether `members` alone decides the next entry. Paxos keeps the old configuration for another window, and accepts
+    /// no further change until then.
     pub(super) is_in_effect: bool,
 }
 
@@ -91,7 +92,7 @@ impl<P: NativeProtocol> Replica<P> {
             OperatorRequest::Members => None,
         };
         let members = self.members().clone();
-        let is_in_effect = !members.is_joint() && members.voters == self.protocol().latest_voters();
+        let is_in_effect = !members.is_joint() && members == *self.protocol().latest_members();
         OperatorReport { response, is_denied: false, applied: self.executor.applied(), members, is_in_effect }
     }
 

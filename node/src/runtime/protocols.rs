@@ -45,8 +45,13 @@ pub trait NativeProtocol:
         None
     }
 
-    /// The voters in the latest known configuration.
-    fn latest_voters(&self) -> &[NodeId];
+    /// The latest known configuration. Under Paxos, it is the one that decides the next instance.
+    fn latest_members(&self) -> &Membership;
+
+    /// The voters of [`Self::latest_members`].
+    fn latest_voters(&self) -> &[NodeId] {
+        &self.latest_members().voters
+    }
 
     /// The voters after `change`, or `None` if the change is invalid. The default suits protocols with epochs.
     fn voters_after(&self, change: &MembershipChange) -> Option<Vec<NodeId>> {
@@ -83,8 +88,8 @@ impl NativeProtocol for Raft<AllOn> {
         !self.catch_up_positions().is_empty()
     }
 
-    fn latest_voters(&self) -> &[NodeId] {
-        &self.membership().voters
+    fn latest_members(&self) -> &Membership {
+        self.membership()
     }
 
     fn voters_after(&self, change: &MembershipChange) -> Option<Vec<NodeId>> {
@@ -115,8 +120,8 @@ impl NativeProtocol for paxos::Paxos<AllOn> {
         !self.catch_up_positions().is_empty()
     }
 
-    fn latest_voters(&self) -> &[NodeId] {
-        &self.membership().voters
+    fn latest_members(&self) -> &Membership {
+        self.membership()
     }
 
     fn voters_after(&self, change: &MembershipChange) -> Option<Vec<NodeId>> {
@@ -135,8 +140,8 @@ impl NativeProtocol for paxos::Paxos<AllOn> {
 impl NativeProtocol for Epochs<pbft::Pbft<AllOn>> {
     const FAMILY: ProtocolFamily = ProtocolFamily::Pbft;
 
-    fn latest_voters(&self) -> &[NodeId] {
-        &self.members().voters
+    fn latest_members(&self) -> &Membership {
+        self.members()
     }
 
     fn epochs(&self) -> Option<(&[Arc<EpochProof>], &Membership)> {
@@ -151,8 +156,8 @@ impl NativeProtocol for Epochs<pbft::Pbft<AllOn>> {
 impl NativeProtocol for Epochs<hybrid::Hybrid<AllOn>> {
     const FAMILY: ProtocolFamily = ProtocolFamily::Pbft;
 
-    fn latest_voters(&self) -> &[NodeId] {
-        &self.members().voters
+    fn latest_members(&self) -> &Membership {
+        self.members()
     }
 
     fn epochs(&self) -> Option<(&[Arc<EpochProof>], &Membership)> {
@@ -167,8 +172,8 @@ impl NativeProtocol for Epochs<hybrid::Hybrid<AllOn>> {
 impl NativeProtocol for Epochs<hotstuff::HotStuff<AllOn>> {
     const FAMILY: ProtocolFamily = ProtocolFamily::HotStuff;
 
-    fn latest_voters(&self) -> &[NodeId] {
-        &self.members().voters
+    fn latest_members(&self) -> &Membership {
+        self.members()
     }
 
     fn epochs(&self) -> Option<(&[Arc<EpochProof>], &Membership)> {

@@ -14,6 +14,7 @@ use super::{
     Bank, another_node, cluster_size, deposit, start_bank_cluster, total_balance, under_each_protocol, wait_for_status,
 };
 use crate::ProtocolKind::{Paxos, Raft};
+use crate::storage::disk::DiskFaults;
 use crate::testing::TestCluster;
 use crate::{LogIndex, NodeId, ProtocolKind, Rejection, RequestError, Stall, Status};
 
@@ -159,6 +160,32 @@ async fn removed_voter_may_stop_at_once() {
     }
 }
 
+/// The HTTP API makes one attempt, so a script's next change must not find the last one still in progress.
+#[tokio::test]
+#[ignore = "waits for timeouts or restarts"]
+async fn next_change_is_accepted_after_change_of_non_voters() {
+    for protocol in [Raft, Paxos] {
+        let cluster = start_bank_cluster(protocol).await;
+        let leader = cluster.node(cluster.leader().await.unwrap());
+        leader.propose(deposit(1)).await.unwrap();
+        // With fast disks, Paxos often fills its window between two polls.
+        for node in cluster.running() {
+            node.connection.disk.set_faults(DiskFaults { delay: Duration::from_millis(50), ..DiskFaults::default() });
+        }
+
+        let administrator = leader.connection.administrator(None);
+        for change in [
+            MembershipChange { add: vec![NodeId(8)], ..MembershipChange::default() },
+            MembershipChange { observe: vec![NodeId(9)], ..MembershipChange::default() },
+            MembershipChange { remove: vec![NodeId(8)], ..MembershipChange::default() },
+            MembershipChange { remove: vec![NodeId(9)], ..MembershipChange::default() },
+        ] {
+            let index = administrator.begin_change(&change).await.unwrap();
+            administrator.complete_change(&change, index).await.unwrap();
+        }
+    }
+}
+
 #[tokio::test]
 #[ignore = "waits for timeouts or restarts"]
 async fn leader_rejects_administration_by_non_voters() {
@@ -171,13 +198,7 @@ async fn leader_rejects_administration_by_non_voters() {
         let change = MembershipChange { add: vec![learner.id()], ..MembershipChange::default() };
         let administrator = leader.connection.administrator(None);
         let index = administrator.begin_change(&change).await.unwrap();
-        let (_, members) = loop {
-            // On a busy machine, a queued change can outlast one wait.
-            match administrator.complete_change(&change, index).await {
-                Err(crate::runtime::admin::AdminError::Unconfirmed) if index.is_none() => {}
-                result => break result.unwrap(),
-            }
-        };
+        let (_, members) = administrator.complete_change(&change, index).await.unwrap();
 
         let reason = "this node is not a voter; make the request on a voter";
         let denied = Err(Rejection::Membership(reason.into()).into());
