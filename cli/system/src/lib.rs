@@ -43,13 +43,19 @@ pub fn write(path: &Path, contents: &[u8]) -> io::Result<()> {
 }
 
 /// Lets `write_to` create a temporary file, and renames that to `path`. So a failure leaves the old file intact. A
-/// symbolic link is replaced, not followed.
+/// regular file keeps its permissions. A symbolic link is replaced, not followed.
 ///
 /// # Errors
 /// Fails if `write_to` or the renaming does.
 pub fn replace(path: &Path, write_to: impl FnOnce(&Path) -> io::Result<()>) -> io::Result<()> {
     let partial_path = path.with_added_extension(format!("{}.part", os::process_id()));
-    let result = write_to(&partial_path).and_then(|()| os::rename(&partial_path, path));
+    let result = write_to(&partial_path).and_then(|()| {
+        if os::entry_type(path) == Some(FileType::File) {
+            // Some file systems have no permissions, and reject this.
+            let _ = os::copy_permissions(path, &partial_path);
+        }
+        os::rename(&partial_path, path)
+    });
     if result.is_err() {
         // The temporary file may not have been created.
         let _ = os::remove_file(&partial_path);

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fs;
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -146,6 +147,28 @@ fn bad_input_gets_the_same_error_and_writes_nothing() {
     let page = "<pre>#: quorum-scope scenario=split-brain</pre><pre>#: quorum-scope src=broken.toml</pre>";
     let Outcome { code, files: after, .. } = compare("npm-errors", "embed .", &[files[0], ("index.html", page)]);
     assert_eq!((code, after.len(), &*after[Path::new("index.html")]), (Some(1), 2, page.as_bytes()));
+}
+
+#[test]
+#[ignore = "needs Node and the npm package"]
+fn replaced_files_keep_their_permissions() {
+    const OLD_CONTENTS: &str = "<quorum-scope scenario=first-election></quorum-scope>";
+    let programs: [fn() -> Command; 2] = [|| Command::new(binary()), npm_command];
+    for (index, program) in programs.into_iter().enumerate() {
+        let dir = test_dir(&format!("npm-permissions-{index}"));
+        let files = [(dir.join("index.html"), 0o664), (dir.join("a.qs-trace"), 0o600)];
+        for (path, mode) in &files {
+            fs::write(path, OLD_CONTENTS).unwrap();
+            fs::set_permissions(path, fs::Permissions::from_mode(*mode)).unwrap();
+        }
+
+        program().args(["embed", ".", "--web-dir"]).arg(package_dir()).current_dir(&dir).output().unwrap();
+        program().args(["run", "first-election", "--trace", "a.qs-trace"]).current_dir(&dir).output().unwrap();
+        for (path, mode) in &files {
+            assert!(fs::read(path).unwrap() != OLD_CONTENTS.as_bytes(), "{path:?} was not replaced");
+            assert_eq!(fs::metadata(path).unwrap().permissions().mode() & 0o777, *mode, "{path:?}");
+        }
+    }
 }
 
 #[test]

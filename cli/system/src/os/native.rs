@@ -31,6 +31,11 @@ pub fn list(dir: &Path) -> io::Result<Vec<OsString>> {
     fs::read_dir(dir)?.map(|entry| Ok(entry?.file_name())).collect()
 }
 
+/// Gives `to` the permissions of `from`.
+pub fn copy_permissions(from: &Path, to: &Path) -> io::Result<()> {
+    fs::set_permissions(to, fs::metadata(from)?.permissions())
+}
+
 /// Creates a file in `dir` for writing and reading, which disappears when it is closed.
 pub fn unnamed_file(dir: &Path) -> io::Result<File> {
     tempfile::tempfile_in(dir)

@@ -17,6 +17,8 @@ extern "C" {
     fn is_file(this: &Stats) -> bool;
     #[wasm_bindgen(method, js_name = isDirectory)]
     fn is_directory(this: &Stats) -> bool;
+    #[wasm_bindgen(method, getter)]
+    fn mode(this: &Stats) -> u32;
 
     #[wasm_bindgen(catch, js_name = statSync)]
     fn stat(path: &str) -> Result<Stats, SystemError>;
@@ -26,6 +28,8 @@ extern "C" {
     fn readdir(path: &str) -> Result<Vec<String>, SystemError>;
     #[wasm_bindgen(catch, js_name = mkdirSync)]
     fn mkdir(path: &str, options: &MkdirOptions) -> Result<(), SystemError>;
+    #[wasm_bindgen(catch, js_name = chmodSync)]
+    fn chmod(path: &str, mode: u32) -> Result<(), SystemError>;
     #[wasm_bindgen(catch, js_name = renameSync)]
     fn rename_path(from: &str, to: &str) -> Result<(), SystemError>;
     #[wasm_bindgen(catch, js_name = unlinkSync)]
@@ -196,6 +200,13 @@ pub fn rename(from: &Path, to: &Path) -> io::Result<()> {
 /// Removes a file.
 pub fn remove_file(path: &Path) -> io::Result<()> {
     Ok(unlink(&path.to_string_lossy())?)
+}
+
+/// Gives `to` the permissions of `from`.
+pub fn copy_permissions(from: &Path, to: &Path) -> io::Result<()> {
+    const PERMISSION_BITS: u32 = 0o7777;
+    let mode = stat(&from.to_string_lossy())?.mode();
+    Ok(chmod(&to.to_string_lossy(), mode & PERMISSION_BITS)?)
 }
 
 /// Creates a file in `dir` for writing and reading, which disappears when it is closed.
