@@ -1,6 +1,6 @@
 //! Finds the `quorumscope` executable, and runs single commands with it.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 use std::{env, fs};
 
@@ -24,10 +24,11 @@ pub fn binary() -> PathBuf {
     binary
 }
 
-/// Returns a directory such as `target/debug`. Cargo puts a test executable into its subdirectory `deps`.
+/// Returns a directory such as `target/debug`. Cargo puts a test executable below its `build` or `examples`.
 fn profile_dir() -> PathBuf {
     let test_executable = env::current_exe().expect("the test has a path");
-    test_executable.ancestors().nth(2).expect("the test is in a build directory").into()
+    let build_dir = test_executable.ancestors().find(|dir| dir.ends_with("build") || dir.ends_with("examples"));
+    build_dir.and_then(Path::parent).expect("the test is in a build directory").into()
 }
 
 /// Creates an empty directory for one test, in `target/tmp`. No two tests may use the same name.
