@@ -55,6 +55,25 @@ onScreens(SCREENS, () => {
     expect(await page.evaluate(() => seen.shift)).toBe(0);
     await expect(page.getByRole("link", { name: "report" })).toHaveAttribute("href", "https://example.org/");
   });
+
+  test("nothing moves while posters arrive", async ({ page, site, visit, visitPrepared }) => {
+    await hold(page, "**/quorum-scope.js");
+    await visitPrepared([SWITCH, NAMED, "lesson=why-agree"].map(block).join(""));
+    await visit("", "");
+    // The parser gets one tag in each frame, or one picture.
+    const html = String(site.files.get("/prepared.html")).replace("<title>", '<base href="/"><title>');
+    const chunks = html.match(/<svg[^>]*class="qs[ "].*?<\/svg>|[^<]+|<[^>]*>/gs);
+    await page.evaluate(async (chunks) => {
+      document.open();
+      for (const chunk of chunks) {
+        document.write(chunk);
+        await waitFrames(1);
+      }
+      document.close();
+    }, chunks);
+    await expect(page.locator(".qs-caption:visible")).toHaveCount(3);
+    expect(await page.evaluate(() => waitFrames(2).then(() => seen.shift))).toBe(0);
+  });
 });
 
 test("clicks before the engine has loaded are carried out", async ({ page, visitPrepared }) => {
