@@ -21,9 +21,9 @@ export default {
   // The tests of the page often wait for a frame or for a cluster, so more of them run at once.
   workers: 4,
   forbidOnly: Boolean(process.env.CI),
-  reporter: "list",
+  reporter: [["list"], ["./tests/browser/reporter.mjs"]],
   outputDir: "target/browser-tests",
-  timeout: 10 * WAIT_MS,
+  timeout: 3 * WAIT_MS,
   expect: { timeout: WAIT_MS, toPass: { timeout: 2 * WAIT_MS } },
   use: {
     launchOptions: launchOptions(),

@@ -7,6 +7,7 @@ import { join } from "node:path";
 import { DIST, ROOT, record, serve, tool } from "../../wasm/package/element/test/harness.mjs";
 import { Laboratory } from "./laboratory.mjs";
 import { trackRenders } from "./renders.mjs";
+import { countLoads } from "./reporter.mjs";
 
 export { DIST, ROOT, axe, drop, record, serve, tool } from "../../wasm/package/element/test/harness.mjs";
 export { settle } from "./renders.mjs";
@@ -53,7 +54,15 @@ export async function withServer(options, use) {
   }
 }
 
+/** The tag of a test that needs an extra: its page, or its command. The gate builds none, so `./test extras` runs it. */
+export const EXTRAS = { tag: "@extras" };
+
 export const test = playwright.test.extend({
+  context: async ({ context }, use, testInfo) => {
+    context.on("page", (page) => countLoads(page, testInfo));
+    await use(context);
+  },
+
   /** Has the `messages` and `fetched` of `record`. A test fails if it leaves console output in `messages`. */
   page: async ({ page }, use) => {
     await page.addInitScript(trackRenders);
