@@ -43,9 +43,9 @@ export default {
     // These tests start their own browsers. Their nodes have real timeouts, so they must not compete for the CPU.
     project("tabs", "tests/tabs", { workers: 1 }),
     project("site", "docs/site/test"),
-    // These tests wait for the documentation and the bundles to build.
-    project("run", "tests/run", { timeout: 30 * WAIT_MS }),
-    project("screenshots", "tests/screenshots"),
+    project("run", "tests/run"),
+    // Some recipes record an animation frame by frame.
+    project("screenshots", "tests/screenshots", { timeout: 10 * WAIT_MS }),
     project("dist", "xtask", { testMatch: "dist.test.mjs" }),
   ],
 };

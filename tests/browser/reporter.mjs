@@ -1,9 +1,5 @@
 // Reports what a browser suite costs: its slowest tests, and how often it loads a page.
-//
-// If QUORUMSCOPE_RUNNING_TESTS names a file, the reporter keeps the titles of the running tests in it. The gate prints
-// that file when it ends a run that has taken too long.
 
-import { writeFileSync } from "node:fs";
 import { basename } from "node:path";
 
 const LOAD = "page load";
@@ -20,21 +16,13 @@ export function countLoads(page, testInfo) {
 const titleOf = (test) => [basename(test.location.file), ...test.titlePath().slice(3)].join(" › ");
 
 export default class CostReporter {
-  #running = new Set();
   #finished = [];
 
   printsToStdio() {
     return false;
   }
 
-  onTestBegin(test) {
-    this.#running.add(test);
-    this.#saveRunning();
-  }
-
   onTestEnd(test, { duration, annotations }) {
-    this.#running.delete(test);
-    this.#saveRunning();
     const loads = annotations.filter(({ type }) => type === LOAD).length;
     this.#finished.push({ title: titleOf(test), seconds: duration / 1000, loads });
   }
@@ -44,10 +32,5 @@ export default class CostReporter {
     for (const { title, seconds, loads } of this.#finished.toSorted((a, b) => b.seconds - a.seconds).slice(0, SLOWEST))
       console.log(`${seconds.toFixed(1).padStart(8)} s ${String(loads).padStart(3)} loads  ${title}`);
     console.log(`Page loads: ${this.#finished.reduce((sum, { loads }) => sum + loads, 0)}`);
-  }
-
-  #saveRunning() {
-    const file = process.env.QUORUMSCOPE_RUNNING_TESTS;
-    if (file) writeFileSync(file, [...this.#running].map((test) => `${titleOf(test)}\n`).join(""));
   }
 }

@@ -3,7 +3,6 @@
 # Each build waits for a file with its name in $GATES, and fails with that file's text if it has any.
 # Only a build of all pages has the engine of the figures.
 case "$*" in
-*"--profile dev"*quorumscope_engine*) build=dev-pages ;;
 *"--profile dev"*) build=dev-laboratory ;;
 *"--profile wasm-page"*quorumscope_engine*) build=release-pages ;;
 *"--profile wasm-page"*) build=release-laboratory ;;

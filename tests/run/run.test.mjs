@@ -16,10 +16,10 @@ import {
 } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { ROOT, axe, expect, record, test } from "../browser/fixtures.mjs";
+import { EXTRAS, ROOT, axe, expect, record, test } from "../browser/fixtures.mjs";
 
-const { XTASK, QUORUMSCOPE_BIN, QUORUMSCOPE_MODULES } = process.env;
-const TIMEOUT_MS = 600_000;
+const { XTASK, QUORUMSCOPE_BIN, QUORUMSCOPE_MODULES, QUORUMSCOPE_PAGES } = process.env;
+const TIMEOUT_MS = 150_000;
 
 let target;
 /** The runs that the current test has started. */
@@ -70,7 +70,7 @@ class Run {
       GATES: this.gates,
       PATH: `${join(target, "bin")}:${process.env.PATH}`,
     };
-    this.process = spawn(XTASK, ["run", "--listen", "127.0.0.1:0", ...options], { env });
+    this.process = spawn(XTASK, ["run", "--pages", QUORUMSCOPE_PAGES, "--listen", "127.0.0.1:0", ...options], { env });
     this.exited = once(this.process, "exit");
     for (const stream of [this.process.stdout, this.process.stderr])
       stream.on("data", (chunk) => (this.output += chunk));
@@ -178,9 +178,11 @@ test("an open tab keeps its run and its build through both handovers", async ({ 
   await tab.locator("[data-status=crashed]").first().waitFor();
   await tab.evaluate(() => (window.neverReloaded = true));
 
-  const [live, map, docs] = await Promise.all(["#live", "map.html", "docs/"].map((path) => open(context, url + path)));
-  for (const pending of [live, map, docs])
-    await pending.locator(".run-panel").getByText("41/82 compiling quorumscope-lab").waitFor();
+  const [live, snippets, docs] = await Promise.all(
+    ["#live", "snippets.html", "docs/"].map((path) => open(context, url + path)),
+  );
+  for (const pending of [live, snippets, docs])
+    await pending.locator(".run-panel").getByText("41/82 compiling quorumscope-lab").first().waitFor();
 
   // No request may fail during the handover.
   run.finish("server");
@@ -190,19 +192,19 @@ test("an open tab keeps its run and its build through both handovers", async ({ 
   await live.locator('[data-node][data-role="leader"]').first().waitFor();
   await live.close();
 
-  run.finish("dev-pages");
-  await run.prints(/Other pages +done/);
-  await map.locator("#picture [data-pick]").first().waitFor({ state: "attached" });
-  await map.close();
+  // The documentation does not wait for the optimised pages.
   await run.prints(/Documentation +done/);
-  await docs
-    .locator("quorum-scope")
-    .first()
-    .evaluate((element) => element.ready);
-  await docs.close();
+  await docs.locator("article").waitFor();
 
   run.finish("release-pages");
-  await run.prints(/Optimised modules +done/);
+  await run.prints(/Optimised pages +done/);
+  await snippets.locator(".ends").waitFor();
+  await snippets.close();
+  await docs.getByText("New build ready").waitFor();
+  await docs.reload();
+  await docs.locator("quorum-scope .frame").first().waitFor();
+  await docs.close();
+
   await tab.getByText("New build ready").waitFor();
   // Saving a trace loads one more module.
   await tab.getByTestId("share").click();
@@ -222,7 +224,7 @@ test("an open tab keeps its run and its build through both handovers", async ({ 
 test("a warm run serves the optimised build at once", async ({ context }) => {
   const run = new Run("--no-open");
   const url = await run.address();
-  for (const path of ["", "analysis.html", "map.html", "snippets.html"]) {
+  for (const path of ["", "snippets.html"]) {
     const tab = await open(context, url + path);
     await tab.waitForLoadState("load");
     await until("a module", () => tab.fetched.some((path) => path.endsWith(".wasm")));
@@ -239,4 +241,23 @@ test("an option that the server rejects ends the run with its exit code", async 
   run.finish("server");
   expect(await run.exited).toEqual([2, null]);
   await until("the error", () => run.output.includes("--nodes"));
+});
+
+test("the pages of the extras replace their placeholders", EXTRAS, async ({ context }) => {
+  rmSync(join(target, "run"), { recursive: true, force: true });
+  const run = new Run("--no-open");
+  run.finish("dev-laboratory");
+  const url = await run.address();
+  const [analysis, map] = await Promise.all(["analysis.html", "map.html"].map((path) => open(context, url + path)));
+  for (const pending of [analysis, map]) await pending.getByText("This page is not built yet").waitFor();
+
+  run.finish("server");
+  run.finish("release-pages");
+  await run.prints(/Optimised pages +done/);
+  await map.locator("#picture [data-pick]").first().waitFor({ state: "attached" });
+  await analysis.getByTestId("example").waitFor();
+  for (const tab of [analysis, map]) {
+    await until("a module", () => tab.fetched.some((path) => /^\/builds\/\w+-release\/.*\.wasm$/.test(path)));
+    await expect(tab.getByRole("link", { name: "Docs", exact: true })).toHaveAttribute("href", `${url}docs/`);
+  }
 });

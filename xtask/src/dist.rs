@@ -17,8 +17,10 @@ pub fn build() -> Result<()> {
     site::build_with_page()?;
     size::compress(&paths::dist())?;
     let release_arguments = ["build", "--locked", "--release", "-p", "quorumscope", "--features", "embed-page,extras"];
-    let (binary_result, package_result) =
-        paths::run_in_parallel(|| paths::run(&mut paths::cargo(&release_arguments)), package::build);
+    let (binary_result, package_result) = paths::run_in_parallel(
+        || paths::run(&mut paths::cargo(&release_arguments)),
+        || package::build(package::Profile::Release),
+    );
     binary_result.and(package_result)?;
 
     let tarball = format!("quorumscope-{VERSION}.tgz");

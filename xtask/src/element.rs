@@ -1,4 +1,4 @@
-//! Builds and tests the `<quorum-scope>` custom element.
+//! Builds the `<quorum-scope>` custom element.
 //!
 //! The caller compiles the engine. This module generates its JavaScript bindings and runs
 //! `wasm/package/element/build.mjs`, which bundles the scripts. Read next: `docs/reference/element.md` for the output
@@ -37,13 +37,4 @@ fn bundle_command(modules: &Path, out: &Path) -> Result<Command> {
     let mut command = Command::new("node");
     command.arg(package::sources().join("element/build.mjs")).arg(bindings_dir).arg(out);
     Ok(command)
-}
-
-/// Runs the browser tests against `dist/`.
-pub fn test(binary: &Path) -> Result<()> {
-    if !paths::dist().join("quorum-scope.js").exists() {
-        crate::page::build(crate::page::Build::Release)?;
-    }
-    tools::install_npm_packages_in("wasm/package/element/test")?;
-    paths::run(tools::playwright("element")?.env("QUORUMSCOPE_BIN", binary))
 }

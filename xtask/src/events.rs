@@ -22,7 +22,7 @@ const PLATFORMS: [&str; 3] = ["native", "node", "chromium"];
 /// Measures `rounds` times over `seeds` heavy seeds, and prints the medians.
 pub fn run(seeds: u64, rounds: u32) -> Result<()> {
     let binary = build_benchmark(&paths::root(), &paths::target())?;
-    package::build()?;
+    package::build(package::Profile::Release)?;
     let scenarios_file = write_scenarios(&binary, seeds)?;
     let mut speeds = [const { Vec::new() }; PLATFORMS.len()];
     let mut first_digests: Option<Value> = None;

@@ -52,6 +52,8 @@ enum Task {
         /// Build only the laboratory
         #[arg(long, hide = true)]
         laboratory: bool,
+        #[arg(long, hide = true, default_value = "all")]
+        pages: page::Pages,
     },
     /// Build the npm package into target/package/
     Package,
@@ -156,6 +158,9 @@ enum Task {
     #[cfg(feature = "run")]
     #[command(disable_help_flag = true)]
     Run {
+        /// The gate tests `./run` without the extras' modules
+        #[arg(long, hide = true, default_value = "all")]
+        pages: page::Pages,
         /// Arguments for `./run`
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         serve: Vec<OsString>,
@@ -169,6 +174,14 @@ enum Task {
     /// Run one step of `test` in this process
     #[command(hide = true)]
     Step { name: String },
+    /// Run a command in its own session, and print the CPU time of all its descendants
+    #[command(hide = true)]
+    Supervise {
+        #[arg(long)]
+        low_priority: bool,
+        #[arg(required = true, last = true)]
+        command: Vec<OsString>,
+    },
 }
 
 fn main() -> ExitCode {
@@ -183,16 +196,16 @@ fn main() -> ExitCode {
 
 fn start(task: Task) -> Result<ExitCode> {
     match task {
-        Task::Page { dev, out, laboratory } => {
+        Task::Page { dev, out, laboratory, pages } => {
             let build = if dev { page::Build::Dev } else { page::Build::Release };
             let out = out.unwrap_or_else(paths::dist);
             if laboratory {
                 page::build_laboratory(build, &out)?;
             } else {
-                page::build_into(build, &out)?;
+                page::build_into(build, pages, &out)?;
             }
         }
-        Task::Package => package::build()?,
+        Task::Package => package::build(package::Profile::Release)?,
         Task::Docs => site::build_with_page()?,
         Task::DocsInto { out } => site::build_with_binary(&out)?,
         Task::Install(install) => install.run()?,
@@ -223,8 +236,9 @@ fn start(task: Task) -> Result<ExitCode> {
         Task::Chaos { arguments } => native::run_chaos(&arguments)?,
         Task::Faults(faults) => faults.run()?,
         #[cfg(feature = "run")]
-        Task::Run { serve } => return run::serve(&serve),
+        Task::Run { pages, serve } => return run::serve(pages, &serve),
         Task::Step { name } => gate::run_step(&name)?,
+        Task::Supervise { low_priority, command } => return gate::supervise(&command, low_priority),
         Task::Test { steps } => return gate::run(&steps),
     }
     Ok(ExitCode::SUCCESS)

@@ -11,31 +11,32 @@
 use crate::bindgen::Bindgen;
 use crate::{element, features, handlers, paths, size, tools};
 use anyhow::{Context as _, Result};
-use std::fs;
+use clap::ValueEnum;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::{fmt, fs};
 
 /// The directories whose files the page serves under the same relative paths.
 const STATIC_DIRS: [&str; 3] = ["web/static", "extras/analyzer/page/static", "extras/federation/map/static"];
+
+/// The pages of the log analyzer and of the map.
+const EXTRA_PAGES: [&str; 2] = ["analysis.html", "map.html"];
 
 /// The wasm module of the main page.
 const PAGE: &str = "quorumscope_web";
 const PAGE_BIN: &str = "quorumscope-web";
 
-/// The wasm module of `npx quorumscope`, which is not part of the page.
-const COMMAND: &str = "quorumscope_command";
-
 /// The wasm module for trace files, which is loaded on first use.
 pub const TRACES: &str = "quorumscope_traces";
 
 /// The module of `analysis.html`.
-const ANALYSIS: &str = "quorumscope_analysis";
+pub const ANALYSIS: &str = "quorumscope_analysis";
 
 /// The modules of `tab.html`, for Raft and for PBFT.
 const TABS: [&str; 2] = ["quorumscope_tab", "quorumscope_tab_pbft"];
 
 /// The module of `map.html`.
-const MAP: &str = "map_engine";
+pub const MAP: &str = "map_engine";
 
 /// The bundle of the scenario editor, which is loaded on first use. Without it, the page edits in a plain text field.
 pub const EDITOR: &str = "laboratory/codemirror.js";
@@ -61,18 +62,33 @@ pub enum Build {
     Release,
 }
 
-/// Compiles all wasm modules of the page and returns their directory.
-pub fn compile(build: Build) -> Result<PathBuf> {
-    compile_only(build, &[&[PAGE_BIN, TRACES, ANALYSIS, MAP, element::ENGINE][..], &TABS].concat())
+/// The pages that a build includes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum Pages {
+    /// Every page.
+    All,
+    /// All but the log analyzer and the map.
+    WithoutExtras,
 }
 
-/// Compiles the module of the npm package's command, and returns its path. It shares its libraries with the page.
-pub fn compile_command() -> Result<PathBuf> {
-    Ok(compile_only(Build::Release, &[COMMAND])?.join(COMMAND).with_extension("wasm"))
+/// The value of the option `--pages`.
+impl fmt::Display for Pages {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.to_possible_value().expect("no variant is skipped").get_name())
+    }
+}
+
+/// Compiles the wasm modules of `pages` and returns their directory.
+pub fn compile(build: Build, pages: Pages) -> Result<PathBuf> {
+    let mut binaries = [&[PAGE_BIN, TRACES, element::ENGINE][..], &TABS].concat();
+    if pages == Pages::All {
+        binaries.extend([ANALYSIS, MAP]);
+    }
+    compile_only(build, &binaries)
 }
 
 /// Compiles `binaries`. Always selects all packages, so that feature unification is stable and libraries compile once.
-fn compile_only(build: Build, binaries: &[&str]) -> Result<PathBuf> {
+pub fn compile_only(build: Build, binaries: &[&str]) -> Result<PathBuf> {
     let (profile, dir) = match build {
         Build::Dev => ("dev", "debug"),
         Build::Release => ("wasm-page", "wasm-page"),
@@ -82,7 +98,7 @@ fn compile_only(build: Build, binaries: &[&str]) -> Result<PathBuf> {
     if build == Build::Release {
         command.args(["--config", SIZE_OPTIONS]);
     }
-    for package in ["web", "analysis-page", "figure", "federation-lab", "tab", "author"] {
+    for package in ["web", "analysis-page", "figure", "federation-lab", "tab", "author", "wasm"] {
         command.args(["-p", &format!("quorumscope-{package}")]);
     }
     paths::run(command.args(binaries.iter().flat_map(|name| ["--bin", name])))?;
@@ -91,21 +107,18 @@ fn compile_only(build: Build, binaries: &[&str]) -> Result<PathBuf> {
 
 /// Builds the whole page into `dist/`.
 pub fn build(build: Build) -> Result<()> {
-    build_into(build, &paths::dist())
+    build_into(build, Pages::All, &paths::dist())
 }
 
-/// Replaces `out` with the whole page.
-pub fn build_into(build: Build, out: &Path) -> Result<()> {
-    let modules = compile(build)?;
+/// Replaces `out` with `pages`.
+pub fn build_into(build: Build, pages: Pages, out: &Path) -> Result<()> {
+    let modules = compile(build, pages)?;
     let staging = stage_laboratory(&modules, build, out)?;
-    copy_static(&staging, is_page)?;
+    copy_static(&staging, |file| is_page(file) && !is_extra_page(file))?;
     bind_tabs(&modules, build, &staging)?;
-    for (name, dir) in [(TRACES, "laboratory"), (ANALYSIS, "analysis"), (MAP, "map")] {
-        bind(&modules.join(name).with_extension("wasm"), name, build, &staging.join(dir))?;
-    }
-    fs::create_dir(staging.join("example"))?;
-    for name in EXAMPLE {
-        fs::copy(paths::root().join("extras/analyzer/samples").join(name), staging.join("example").join(name))?;
+    bind(&modules.join(TRACES).with_extension("wasm"), TRACES, build, &staging.join("laboratory"))?;
+    if pages == Pages::All {
+        stage_extras(&modules, build, &staging)?;
     }
     match (has_node(), build) {
         (false, _) => {
@@ -175,6 +188,18 @@ fn stage_laboratory(modules: &Path, build: Build, out: &Path) -> Result<PathBuf>
     Ok(staging)
 }
 
+fn stage_extras(modules: &Path, build: Build, staging: &Path) -> Result<()> {
+    copy_static(staging, is_extra_page)?;
+    for (name, dir) in [(ANALYSIS, "analysis"), (MAP, "map")] {
+        bind(&modules.join(name).with_extension("wasm"), name, build, &staging.join(dir))?;
+    }
+    fs::create_dir(staging.join("example"))?;
+    for name in EXAMPLE {
+        fs::copy(paths::root().join("extras/analyzer/samples").join(name), staging.join("example").join(name))?;
+    }
+    Ok(())
+}
+
 fn bundle_editor(out: &Path) -> Result<()> {
     tools::install_npm_packages()?;
     paths::run(Command::new("node").arg(paths::root().join("web/editor/build.mjs")).arg(out.join(EDITOR)))
@@ -182,6 +207,15 @@ fn bundle_editor(out: &Path) -> Result<()> {
 
 fn is_page(file: &Path) -> bool {
     file.extension().is_some_and(|extension| extension == "html")
+}
+
+fn is_extra_page(file: &Path) -> bool {
+    EXTRA_PAGES.iter().any(|page| file == Path::new(page))
+}
+
+/// Whether the build in `dir` has the pages of the extras.
+pub fn has_extra_pages(dir: &Path) -> bool {
+    EXTRA_PAGES.iter().all(|page| dir.join(page).exists())
 }
 
 fn copy_static(to: &Path, is_wanted: fn(&Path) -> bool) -> Result<()> {

@@ -1,4 +1,4 @@
-//! Builds and tests the documentation site in `dist/docs`.
+//! Builds the documentation site in `dist/docs`.
 //!
 //! The scripts in `docs/site/` do the work. They get the generated reference data from the `quorumscope` binary. Read
 //! next: `docs/explanation/decisions/site.md`.
@@ -14,7 +14,8 @@ pub fn build_with_binary(out: &Path) -> Result<()> {
     build_into(out, &paths::binary())
 }
 
-fn build_into(out: &Path, binary: &Path) -> Result<()> {
+/// Replaces `out` with the site. Its reference comes from `binary`.
+pub fn build_into(out: &Path, binary: &Path) -> Result<()> {
     ensure!(page::has_node(), "the documentation site needs Node 26 or newer with npm");
     tools::install_npm_packages_in("docs/site")?;
     // `docs/site/handlers.js` reads this directory.
@@ -30,10 +31,4 @@ fn build_into(out: &Path, binary: &Path) -> Result<()> {
 pub fn build_with_page() -> Result<()> {
     page::with_server(|| page::build(page::Build::Release))?;
     build_into(&paths::dist().join("docs"), &paths::binary())
-}
-
-/// Builds the site, checks its pages, and runs its examples. The caller has also built the package.
-pub fn test(binary: &Path) -> Result<()> {
-    build_into(&paths::dist().join("docs"), binary)?;
-    paths::run(tools::playwright("site")?.env("QUORUMSCOPE_BIN", binary))
 }

@@ -2,6 +2,7 @@
 //!
 //! The scripts in `xtask/assets` do the work. Read next: `docs/explanation/decisions/download-size.md`.
 
+use crate::page::Pages;
 use crate::{paths, tools};
 use anyhow::{Result, ensure};
 use std::fs;
@@ -11,15 +12,15 @@ use std::process::Command;
 /// A predicate that selects the files of one download by their path in `dist/`.
 type FileFilter = fn(&str) -> bool;
 
-/// The size budget of each download, in brotli-compressed bytes.
-const BUDGETS: [(&str, u64, FileFilter); 11] = [
+/// A download's name, the most brotli-compressed bytes that it may have, and its files.
+type Budget = (&'static str, u64, FileFilter);
+
+const BUDGETS: [Budget; 9] = [
     ("the page", 1_590_000, is_page_file),
     ("the first screen's eight films", 80_000, |name| name.starts_with("films/")),
     ("trace files", 285_000, |name| name.contains(crate::page::TRACES)),
     ("the scenario editor", 95_000, |name| name == crate::page::EDITOR),
     ("the debugger's Code tab", 55_000, |name| name.starts_with(crate::page::CODE)),
-    ("the log analyzer", 775_000, is_analyzer_file),
-    ("the map", 512_000, |name| name.starts_with("map")),
     ("a tab as a Raft node", 300_000, |name| is_tab_file(name) && !name.contains("pbft")),
     ("a tab as a PBFT replica", 325_000, |name| {
         is_tab_file(name) && !name.contains("raft") && (name.contains("pbft") || !name.contains("quorumscope_tab"))
@@ -27,6 +28,9 @@ const BUDGETS: [(&str, u64, FileFilter); 11] = [
     ("a figure before it is visible", 15_000, |name| name == "quorum-scope.js"),
     ("a running figure", 970_000, is_figure_file),
 ];
+
+const BUDGETS_OF_EXTRAS: [Budget; 2] =
+    [("the log analyzer", 775_000, is_analyzer_file), ("the map", 512_000, |name| name.starts_with("map"))];
 
 /// Whether a file counts towards the main page. This is the default for files that belong to no other download.
 fn is_page_file(name: &str) -> bool {
@@ -68,8 +72,8 @@ pub fn compress(dir: &Path) -> Result<()> {
     paths::run(asset_script("compress.mjs").arg(dir))
 }
 
-/// Prints the download sizes of the built page, and checks the budgets.
-pub fn test() -> Result<()> {
+/// Prints the download sizes of `pages` in `dist/`, and checks their budgets.
+pub fn test(pages: Pages) -> Result<()> {
     let mut files = Vec::new();
     for file in paths::files_in(&paths::dist())? {
         let path = paths::dist().join(&file);
@@ -80,12 +84,16 @@ pub fn test() -> Result<()> {
         }
     }
     files.sort();
-    check_budgets(&files)
+    check_budgets(&BUDGETS, &files)?;
+    if pages == Pages::All {
+        check_budgets(&BUDGETS_OF_EXTRAS, &files)?;
+    }
+    Ok(())
 }
 
-fn check_budgets(files: &[(String, u64)]) -> Result<()> {
+fn check_budgets(budgets: &[Budget], files: &[(String, u64)]) -> Result<()> {
     let mut overruns = Vec::new();
-    for (download, budget, is_in_download) in BUDGETS {
+    for &(download, budget, is_in_download) in budgets {
         let files = files.iter().filter(|(name, _)| is_in_download(name));
         let total: u64 = files.clone().map(|(_, bytes)| bytes).sum();
         eprintln!("{download:<36} {total:>8} of {budget} bytes in brotli");
@@ -106,12 +114,13 @@ mod tests {
 
     #[test]
     fn new_file_counts_towards_budget() {
-        for (module, new_file, budget) in [
-            ("laboratory/quorumscope_web_bg.wasm", "fonts/sans.woff2", 1_590_000),
-            ("quorum-scope.wasm", "quorum-scope.css", 970_000),
+        for (download, module, new_file) in [
+            ("the page", "laboratory/quorumscope_web_bg.wasm", "fonts/sans.woff2"),
+            ("a running figure", "quorum-scope.wasm", "quorum-scope.css"),
         ] {
-            assert!(check_budgets(&[(module.into(), budget)]).is_ok());
-            assert!(check_budgets(&[(module.into(), budget), (new_file.into(), 1)]).is_err());
+            let (_, budget, _) = BUDGETS.into_iter().find(|(name, ..)| *name == download).unwrap();
+            assert!(check_budgets(&BUDGETS, &[(module.into(), budget)]).is_ok());
+            assert!(check_budgets(&BUDGETS, &[(module.into(), budget), (new_file.into(), 1)]).is_err());
         }
     }
 }

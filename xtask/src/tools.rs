@@ -66,11 +66,18 @@ pub fn install_npm_packages_in(dir: &str) -> Result<()> {
     Ok(fs::write(stamp, lock_file)?)
 }
 
-/// Installs Playwright, and returns the command that runs one project of `playwright.config.mjs`.
-pub fn playwright(project: &str) -> Result<Command> {
+/// Installs the npm packages, and returns a command that runs one of their programs in the repository's root.
+pub fn npm_tool(name: &str) -> Result<Command> {
     install_npm_packages()?;
-    let mut command = Command::new(paths::root().join("xtask/node_modules/.bin/playwright"));
-    command.args(["test", "--project", project]).current_dir(paths::root());
+    let mut command = Command::new(paths::root().join("xtask/node_modules/.bin").join(name));
+    command.current_dir(paths::root());
+    Ok(command)
+}
+
+/// Returns the command that runs one project of `playwright.config.mjs`.
+pub fn playwright(project: &str) -> Result<Command> {
+    let mut command = npm_tool("playwright")?;
+    command.args(["test", "--project", project]);
     Ok(command)
 }
 

@@ -37,15 +37,15 @@ async function watchLive(url) {
 
 let interactive;
 let live;
-let stagesLeft = 1;
+let stagesLeft;
 for await (const line of createInterface(run.stdout)) {
   if (line) report(line);
   assert.doesNotMatch(line, /FAILED/);
   const [url] = line.match(/http:\S+/) ?? [];
   if (url) interactive ??= crashNode(url);
   if (line.startsWith("live cluster")) live = watchLive(url);
-  const [, stage, stages] = line.match(/^\[(\d)\/(\d)\].* (done|skipped)/) ?? [];
-  if (stage) stagesLeft = stages - stage;
+  const [, stages] = line.match(/^\[\d\/(\d)\].* (done|skipped)/) ?? [];
+  if (stages) stagesLeft = (stagesLeft ?? stages) - 1;
   if (live && (untilLive || stagesLeft === 0)) break;
 }
 assert.ok(live, "./run has exited");

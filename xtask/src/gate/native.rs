@@ -2,60 +2,102 @@
 //!
 //! `.config/nextest.toml` decides which tests a profile of nextest runs, and how many at a time.
 
-use crate::{features, paths};
+use crate::{features, paths, tools};
 use anyhow::{Context as _, Result};
 use serde_json::Value;
 use std::env;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// The Cargo options of every optimised build. With the same features everywhere, each crate compiles once.
-const OPTIONS: [&str; 2] = ["--profile=sweep", "--features=quorumscope/extras,xtask/run"];
+/// The tests of `tests/all` that start an extra's command.
+const NEED_EXTRAS: &str = "(package(quorumscope-tests) and test(extras::))";
 
-/// The packages whose tests a step runs.
+/// The tests that compare the npm package's command with the executable.
+const NEED_PACKAGE: &str = "test(npm_package)";
+
+/// The code that a step builds and tests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Packages {
-    /// The default members of the workspace.
-    Default,
-    /// The members in `extras/`.
+pub enum Scope {
+    /// The default members of the workspace. Of the executable's features, only `nats` is on.
+    Gate,
+    /// All members, and the executable with all extras.
     Extras,
-    /// Both.
-    All,
 }
 
-/// The path of the `quorumscope` executable that tests start. It has all extras.
+impl Scope {
+    /// With the same features in every command, each crate compiles once.
+    fn cargo_options(self) -> Vec<&'static str> {
+        match self {
+            Self::Gate => vec!["--features=quorumscope/nats,xtask/run"],
+            Self::Extras => [&["--features=quorumscope/extras,xtask/run"][..], &features::WHOLE_WORKSPACE].concat(),
+        }
+    }
+}
+
+/// The path of the `quorumscope` executable that tests start. It has the features of the last build.
 pub fn executable() -> PathBuf {
     paths::target().join("sweep/quorumscope")
 }
 
-/// The path of the library's example that the page's tests run as a cluster.
-pub fn bank_example() -> PathBuf {
-    paths::target().join("sweep/examples/bank_node")
-}
-
 /// Builds the executables that tests start.
-pub fn build_executables() -> Result<()> {
-    paths::run(paths::cargo_build(&OPTIONS).args(["--bins", "--example=bank_node"]))
+pub fn build_executables(scope: Scope) -> Result<()> {
+    paths::run(&mut build_command(scope))
 }
 
-/// Builds the tests of the default members, and the executables.
 pub fn build_tests() -> Result<()> {
-    paths::run(paths::cargo_build(&OPTIONS).args(["--tests", "--bins", "--example=bank_node"]))
+    paths::run(build_command(Scope::Gate).arg("--tests"))
 }
 
-/// Runs the tests of `packages` that a profile of nextest selects, also the ignored ones.
-pub fn run_tests(profile: &str, packages: Packages) -> Result<()> {
+pub fn build_all_tests() -> Result<()> {
+    paths::run(build_command(Scope::Extras).arg("--tests"))
+}
+
+fn build_command(scope: Scope) -> Command {
+    let mut command = paths::cargo_build(&["--profile=sweep", "--bins", "--example=bank_node"]);
+    command.args(scope.cargo_options());
+    command
+}
+
+pub fn test_simulations() -> Result<()> {
+    run_tests(&gate_profile("simulation"), Scope::Gate, &format!("not {NEED_EXTRAS}"))
+}
+
+pub fn test_nodes() -> Result<()> {
+    build_executables(Scope::Gate)?;
+    tools::install_npm_packages()?;
+    run_tests(&gate_profile("nodes"), Scope::Gate, &format!("not ({NEED_PACKAGE} or {NEED_EXTRAS})"))
+}
+
+/// The caller has built the package.
+pub fn test_npm_command() -> Result<()> {
+    run_tests(&gate_profile("nodes"), Scope::Gate, NEED_PACKAGE)
+}
+
+pub fn test_extras() -> Result<()> {
+    build_executables(Scope::Extras)?;
+    let packages: Vec<_> = extra_packages()?.iter().map(|name| format!("package(={name})")).collect();
+    run_tests("extras", Scope::Extras, &format!("{NEED_EXTRAS} or {}", packages.join(" or ")))
+}
+
+pub fn test_nightly() -> Result<()> {
+    build_executables(Scope::Extras)?;
+    run_tests("nightly", Scope::Extras, "all()")
+}
+
+/// Whether the user has asked for every seed of the long sweeps, for which the gate's time limits are too short.
+pub fn runs_all_seeds() -> bool {
+    env::var_os("QUORUMSCOPE_SEEDS").is_some_and(|seeds| seeds == "all") || env::var_os("BLESS").is_some()
+}
+
+fn gate_profile(name: &str) -> String {
+    if runs_all_seeds() { format!("{name}-all-seeds") } else { name.to_owned() }
+}
+
+/// Runs the tests that both a profile of nextest and `filterset` select, also the ignored ones.
+fn run_tests(profile: &str, scope: Scope, filterset: &str) -> Result<()> {
     install_nextest()?;
     let mut command = paths::cargo(&["nextest", "run", "--locked", "--tests", "--run-ignored=all"]);
-    command.args(["--profile", profile, "--cargo-profile=sweep", OPTIONS[1]]);
-    if packages != Packages::Default {
-        command.args(features::WHOLE_WORKSPACE);
-    }
-    if packages == Packages::Extras {
-        for package in extra_packages()? {
-            command.arg(format!("--filterset=package(={package})"));
-        }
-    }
+    command.args(["--profile", profile, "--cargo-profile=sweep", "--filterset", filterset]).args(scope.cargo_options());
     if env::var_os("QUORUMSCOPE_SEEDS").is_none() {
         command.env("QUORUMSCOPE_SEEDS", "most");
     }
@@ -64,17 +106,17 @@ pub fn run_tests(profile: &str, packages: Packages) -> Result<()> {
 
 /// Runs the doctests of the default members, which nextest cannot.
 pub fn run_doctests() -> Result<()> {
-    paths::run(&mut doctest_command())
+    paths::run(&mut doctest_command(Scope::Gate))
 }
 
 /// Runs the doctests of all members. Selecting only the extras would compile their dependencies with other features.
 pub fn run_all_doctests() -> Result<()> {
-    paths::run(doctest_command().args(features::WHOLE_WORKSPACE))
+    paths::run(&mut doctest_command(Scope::Extras))
 }
 
-fn doctest_command() -> Command {
-    let mut command = paths::cargo(&["test", "--locked", "--doc", "--no-fail-fast"]);
-    command.args(OPTIONS);
+fn doctest_command(scope: Scope) -> Command {
+    let mut command = paths::cargo(&["test", "--locked", "--doc", "--no-fail-fast", "--profile=sweep"]);
+    command.args(scope.cargo_options());
     command
 }
 

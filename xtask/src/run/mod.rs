@@ -1,7 +1,7 @@
 //! `./run`: serves each part of the site as soon as it is built.
 //!
-//! A cold run builds the unoptimised laboratory, the native server, the other pages, the documentation, and then the
-//! optimised modules. A static file server answers until the native server is built. That server then inherits the
+//! A cold run builds the unoptimised laboratory, the native server, and then all pages, optimised, beside the
+//! documentation. A static file server answers until the native server is built. That server then inherits the
 //! listening socket, so no connection is refused in between. Read next: `web_root.rs`, which keeps builds apart.
 
 mod options;
@@ -26,7 +26,7 @@ use tokio::net::TcpStream;
 use tokio::process::Child;
 use tokio::signal::unix::{SignalKind, signal};
 
-use crate::page::{self, Build};
+use crate::page::{self, Build, Pages};
 use crate::paths;
 use options::Options;
 use process_group::ProcessGroup;
@@ -40,7 +40,7 @@ const BAD_INPUT: u8 = 2;
 const ENVIRONMENT: u8 = 3;
 
 /// Builds and serves until a signal arrives or the native server exits.
-pub fn serve(arguments: &[OsString]) -> Result<ExitCode> {
+pub fn serve(pages: Pages, arguments: &[OsString]) -> Result<ExitCode> {
     let options = match Options::parse(arguments) {
         Ok(options) => options,
         Err(error) => return Ok(reject(BAD_INPUT, &error)),
@@ -48,7 +48,7 @@ pub fn serve(arguments: &[OsString]) -> Result<ExitCode> {
     if options.help {
         return options::print_help().map(|()| ExitCode::SUCCESS);
     }
-    tokio::runtime::Runtime::new()?.block_on(supervise(options))
+    tokio::runtime::Runtime::new()?.block_on(supervise(options, pages))
 }
 
 fn reject(code: u8, message: &str) -> ExitCode {
@@ -56,7 +56,7 @@ fn reject(code: u8, message: &str) -> ExitCode {
     ExitCode::from(code)
 }
 
-async fn supervise(options: Options) -> Result<ExitCode> {
+async fn supervise(options: Options, pages: Pages) -> Result<ExitCode> {
     let mut interrupt = signal(SignalKind::interrupt())?;
     let mut terminate = signal(SignalKind::terminate())?;
 
@@ -73,7 +73,7 @@ async fn supervise(options: Options) -> Result<ExitCode> {
             return Ok(reject(ENVIRONMENT, &format!("cannot listen on {}: {error}; {advice}", options.listen)));
         }
     };
-    let run = Run::new(options, dir, listener.local_addr()?)?;
+    let run = Run::new(options, pages, dir, listener.local_addr()?)?;
     let static_server = StaticServer::start(listener, run.web_root.path());
 
     let mut native_server = None;
@@ -93,6 +93,7 @@ async fn supervise(options: Options) -> Result<ExitCode> {
 /// The state of one `./run`.
 struct Run {
     options: Options,
+    pages: Pages,
     /// `target/run`.
     dir: PathBuf,
     /// The address under which this machine reaches the listener.
@@ -107,28 +108,27 @@ struct Run {
 
 impl Run {
     /// Publishes what earlier runs have built from the same sources, and plans the remaining stages.
-    fn new(options: Options, dir: PathBuf, address: SocketAddr) -> Result<Self> {
+    fn new(options: Options, pages: Pages, dir: PathBuf, address: SocketAddr) -> Result<Self> {
         let has_node = page::has_node();
         let sources = Fingerprints::read(&paths::root(), has_node)?;
         let web_root = WebRoot::reset(&dir, &paths::root().join("web"))?;
-        let first_build = options.first_build();
-        let builds = [Build::Release, first_build].map(|build| BuildId::new(sources.page, build));
-        let reusable = builds.into_iter().find(|id| web_root.is_complete(id));
+        let optimised = BuildId::new(sources.page, Build::Release);
+        let has_pages = web_root.is_complete(&optimised);
         let has_docs = web_root.restore_docs(sources.docs);
-        if let Some(id) = &reusable {
-            web_root.publish(id)?;
+        if has_pages {
+            web_root.publish(&optimised)?;
         }
 
         let is_needed = |stage: &Stage| match stage {
-            Stage::Laboratory | Stage::Pages => reusable.is_none(),
+            Stage::Laboratory | Stage::Optimised => !has_pages,
             Stage::Server => true,
             Stage::Docs => !has_docs,
-            Stage::Optimised => reusable.as_ref().map_or(first_build, BuildId::build) == Build::Dev,
         };
         let stages = Stage::ALL.into_iter().filter(is_needed).collect();
         let status = Status::new(stages, web_root.clone(), dir.join("build.log"))?;
         Ok(Self {
             options,
+            pages,
             dir,
             address: options::reachable(address),
             xtask: env::current_exe()?,
@@ -175,19 +175,16 @@ impl Run {
 
     /// Runs the remaining stages, and then waits forever. A failure skips only the stages that depend on it.
     async fn build_in_background(&self, has_server: bool) -> Result<ExitCode> {
-        let has_pages = self.perform(Stage::Pages).await;
-        if !self.has_node {
-            self.status.skip(Stage::Docs, "the documentation and the figures need Node 26 or newer with npm");
-        } else if !has_server {
-            self.status.skip(Stage::Docs, "it needs the native server");
-        } else {
-            self.perform(Stage::Docs).await;
-        }
-        if has_pages {
-            self.perform(Stage::Optimised).await;
-        } else {
-            self.status.skip(Stage::Optimised, "it needs the other pages");
-        }
+        let docs = async {
+            if !self.has_node {
+                self.status.skip(Stage::Docs, "the documentation and the figures need Node 26 or newer with npm");
+            } else if !has_server {
+                self.status.skip(Stage::Docs, "it needs the native server");
+            } else {
+                self.perform(Stage::Docs).await;
+            }
+        };
+        tokio::join!(self.perform(Stage::Optimised), docs);
         future::pending().await
     }
 
@@ -205,8 +202,6 @@ impl Run {
         // Read before the build: an edit during the build must invalidate its output.
         let sources = Fingerprints::read(&paths::root(), self.has_node)?;
         let staging = self.dir.join("staging");
-        let build = if stage == Stage::Optimised { Build::Release } else { self.options.first_build() };
-        let id = BuildId::new(sources.page, build);
         let xtask = |task: &str| {
             let mut command = Command::new("nice");
             command.args(["-n", if stage == Stage::Laboratory { "0" } else { "10" }]).arg(&self.xtask).arg(task);
@@ -222,20 +217,26 @@ impl Run {
                 self.execute(stage, command).await?;
                 self.web_root.add_docs(&staging, sources.docs)
             }
-            Stage::Laboratory | Stage::Pages | Stage::Optimised => {
-                let is_complete = stage != Stage::Laboratory;
-                // `dist/` is where `quorumscope` and the tests look for the optimised page.
-                let output = if is_complete && build == Build::Release { paths::dist() } else { staging };
+            Stage::Laboratory => {
+                let build = self.options.first_build();
                 let mut command = xtask("page");
-                command.arg("--out").arg(&output);
+                command.args(["--laboratory", "--out"]).arg(&staging);
                 if build == Build::Dev {
                     command.arg("--dev");
                 }
-                if !is_complete {
-                    command.arg("--laboratory");
-                }
                 self.execute(stage, command).await?;
-                self.web_root.add_build(&id, &output, is_complete)?;
+                let id = BuildId::new(sources.page, build);
+                self.web_root.add_build(&id, &staging, false)?;
+                self.web_root.publish(&id)
+            }
+            Stage::Optimised => {
+                // This writes `dist/`, where `quorumscope` and the tests look for the optimised page.
+                let mut command = xtask("page");
+                command.arg(format!("--pages={}", self.pages));
+                self.execute(stage, command).await?;
+                let id = BuildId::new(sources.page, Build::Release);
+                self.web_root.add_build(&id, &paths::dist(), true)?;
+                self.web_root.fill_gaps(&BuildId::new(sources.page, Build::Dev), &paths::dist())?;
                 self.web_root.publish(&id)
             }
         }

@@ -21,22 +21,20 @@ const TICK: Duration = Duration::from_secs(1);
 pub enum Stage {
     Laboratory,
     Server,
-    Pages,
-    Docs,
     Optimised,
+    Docs,
 }
 
 impl Stage {
-    /// All stages, in build order.
-    pub const ALL: [Self; 5] = [Self::Laboratory, Self::Server, Self::Pages, Self::Docs, Self::Optimised];
+    /// All stages, in the order in which they start. The last two run side by side.
+    pub const ALL: [Self; 4] = [Self::Laboratory, Self::Server, Self::Optimised, Self::Docs];
 
     fn name(self) -> &'static str {
         match self {
             Self::Laboratory => "Laboratory",
             Self::Server => "Native server",
-            Self::Pages => "Other pages",
+            Self::Optimised => "Optimised pages",
             Self::Docs => "Documentation",
-            Self::Optimised => "Optimised modules",
         }
     }
 }

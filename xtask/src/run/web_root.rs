@@ -30,7 +30,7 @@ const BUILDS: &str = "builds";
 /// Marks a build that has all pages.
 const COMPLETE: &str = ".complete";
 
-/// The number of builds that are kept for open tabs. An unoptimised build takes about 100 MB.
+/// The number of builds that are kept for open tabs. An unoptimised build takes tens of megabytes.
 const KEPT_BUILDS: usize = 6;
 
 /// These pages run on phones and inside other sites, so they do not show the build's progress.
@@ -46,10 +46,6 @@ pub struct BuildId {
 impl BuildId {
     pub fn new(sources: u64, build: Build) -> Self {
         Self { sources, build }
-    }
-
-    pub fn build(&self) -> Build {
-        self.build
     }
 }
 
@@ -117,6 +113,24 @@ impl WebRoot {
         builds.sort();
         for (_, path) in builds.iter().rev().skip(KEPT_BUILDS) {
             remove(path)?;
+        }
+        Ok(())
+    }
+
+    /// Gives a build, if it exists, the files in `output` that it lacks. `output` must come from the same sources.
+    ///
+    /// A tab that opened the first laboratory can then load what came later, such as the module that saves its trace.
+    pub fn fill_gaps(&self, id: &BuildId, output: &Path) -> Result<()> {
+        if !self.root.join(path_of(id)).exists() {
+            return Ok(());
+        }
+        for file in files_in(output)? {
+            // The server would send a compressed copy in place of the build's own file.
+            let is_compressed = file.extension().is_some_and(|extension| extension == "br" || extension == "gz");
+            let copy = path_of(id).join(&file);
+            if !is_compressed && !self.root.join(&copy).exists() {
+                self.write(&copy, fs::read(output.join(&file))?)?;
+            }
         }
         Ok(())
     }
@@ -299,6 +313,21 @@ mod tests {
         let page = read(&root, "docs/a/page.html");
         assert!(page.contains(&format!("/builds/{release}/app.js")) && page.contains(r#"href="../style.css""#));
         assert!(root.restore_docs(7) && !root.restore_docs(8));
+    }
+
+    #[test]
+    fn filling_gaps_replaces_no_file() {
+        let dir = tempfile::tempdir().unwrap();
+        let root = open(dir.path());
+        let [dev, other] = [1, 2].map(|sources| BuildId::new(sources, Build::Dev));
+        root.add_build(&dev, output(&[("app.js", "dev")]).path(), false).unwrap();
+        let optimised = output(&[("app.js", "release"), ("app.js.br", "release"), ("traces.js", "release")]);
+        for id in [&dev, &other] {
+            root.fill_gaps(id, optimised.path()).unwrap();
+        }
+        assert_eq!(read(&root, &format!("builds/{dev}/app.js")), "dev");
+        assert_eq!(read(&root, &format!("builds/{dev}/traces.js")), "release");
+        assert_eq!(files_in(&root.path().join(BUILDS)).unwrap().len(), 2);
     }
 
     #[test]
