@@ -9,6 +9,7 @@ mod heavy;
 mod live;
 mod native;
 mod parity;
+mod paths;
 mod readme;
 mod regressions;
 mod snapshot;
