@@ -14,4 +14,5 @@ mod readme;
 mod regressions;
 mod snapshot;
 use quorumscope_testing::sweep;
+mod sweeps;
 mod witness;

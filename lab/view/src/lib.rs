@@ -27,8 +27,6 @@ pub mod equivocation;
 pub mod event_list;
 mod event_text;
 mod fold;
-#[cfg(test)]
-mod fold_tests;
 pub mod incidents;
 pub mod lanes;
 #[cfg(test)]

@@ -10,8 +10,6 @@ mod progress;
 mod progress_tests;
 mod reduce;
 mod shrink;
-#[cfg(test)]
-mod sustained_tests;
 pub mod targeted_search;
 
 pub use halves::Bisection;

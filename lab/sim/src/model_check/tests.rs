@@ -23,17 +23,6 @@ fn run_to_end(search: &mut Search) -> SearchStatus {
     }
 }
 
-/// Bounds that take seconds to exhaust.
-fn small_bounds() -> [Bounds; 4] {
-    let one_term = Bounds { terms: 1, commands: 0, ..Bounds::default() };
-    [
-        Bounds { terms: 2, ..one_term.clone() },
-        Bounds { commands: 1, crashes: 1, ..one_term.clone() },
-        Bounds { pending: 2, ..one_term.clone() },
-        Bounds { nodes: 2, terms: 2, commands: 1, crashes: 1, in_flight: 2, ..one_term },
-    ]
-}
-
 /// For each disabled rule: the smallest bounds that expose it, the violated property, and the number of steps.
 fn violating_bounds() -> [(Bounds, &'static str, usize); 10] {
     let one_term = |rule| Bounds { terms: 1, commands: 0, rules_off: vec![rule], ..Bounds::default() };
@@ -54,18 +43,6 @@ fn violating_bounds() -> [(Bounds, &'static str, usize); 10] {
 }
 
 #[test]
-#[ignore = "slow without optimisation"]
-fn search_finds_no_violation_with_all_rules() {
-    for bounds in small_bounds() {
-        let mut search = Search::new(bounds.clone()).expect("valid bounds");
-        assert_eq!(run_to_end(&mut search), SearchStatus::Exhausted, "{bounds:?}: {:?}", search.counterexample());
-        let stats = search.stats();
-        assert!(stats.states > 1_000 && stats.queued == 0, "{bounds:?}: {stats:?}");
-        assert_eq!(search.counterexample(), None);
-    }
-}
-
-#[test]
 fn disabled_rule_yields_shortest_counterexample() {
     for (bounds, property, steps) in violating_bounds() {
         let mut search = Search::new(bounds.clone()).expect("valid bounds");
@@ -77,17 +54,6 @@ fn disabled_rule_yields_shortest_counterexample() {
             "{bounds:?}: {counterexample:#?}"
         );
     }
-}
-
-/// Figure 8 of the Raft paper needs four terms, but no crashes or commands: no-op entries suffice.
-#[test]
-#[ignore = "slow without optimisation"]
-fn figure_8_is_found_within_four_terms() {
-    let rules_off = vec![Rule::CommitOwnTermOnly];
-    let mut search = Search::new(Bounds { terms: 4, commands: 0, rules_off, ..Bounds::default() }).expect("valid");
-    assert_eq!(run_to_end(&mut search), SearchStatus::Violated);
-    let counterexample = search.counterexample().expect("a violation has a counterexample");
-    assert_eq!((counterexample.property, counterexample.steps.len()), (LEADER_COMPLETENESS, 18), "{counterexample:#?}");
 }
 
 /// Dropping idle messages neither hides a violation nor lengthens the path to it.

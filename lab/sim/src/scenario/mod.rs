@@ -17,7 +17,7 @@ mod error;
 mod evaluate;
 mod facts;
 pub(crate) mod file;
-mod generate;
+pub(crate) mod generate;
 mod history;
 #[cfg(test)]
 mod machine_tests;

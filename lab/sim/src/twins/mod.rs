@@ -10,8 +10,6 @@
 //!
 //! See `world` for the execution of one scenario.
 
-#[cfg(test)]
-mod tests;
 mod world;
 
 use quorumscope_core::protocols::hotstuff::{self, HotStuff};

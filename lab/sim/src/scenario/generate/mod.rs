@@ -12,7 +12,7 @@ mod clocks;
 pub(super) mod lecture;
 mod members;
 mod sustained;
-mod swarm;
+pub(crate) mod swarm;
 #[cfg(test)]
 mod tests;
 pub(super) mod variation;

@@ -10,8 +10,6 @@
 
 mod bounds;
 #[cfg(test)]
-mod saturation_tests;
-#[cfg(test)]
 mod tests;
 
 use quorumscope_core::internal::small_sort;

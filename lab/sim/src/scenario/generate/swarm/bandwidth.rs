@@ -41,11 +41,13 @@ const TRANSMISSIONS_PER_VALUE: u64 = 8;
 
 /// The upper ends of the ranges from which a run with bulk data is drawn.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Scale {
+pub struct Scale {
     /// In bytes per second. The lower end is 1 Mbit/s.
-    pub(super) bandwidth: u32,
-    pub(super) state_bytes: u32,
-    pub(super) value_bytes: u32,
+    pub bandwidth: u32,
+    /// The size of the whole state.
+    pub state_bytes: u32,
+    /// The size of one value.
+    pub value_bytes: u32,
 }
 
 impl Scale {
@@ -94,7 +96,7 @@ pub(super) fn generate_swarm_bulk(scenario: Scenario) -> Scenario {
 
 /// Completes an empty scenario. The last voter misses the writes of a large state. It returns when so many others have
 /// crashed that the cluster needs it.
-pub(super) fn generate_bulk(mut scenario: Scenario, scale: Scale) -> Scenario {
+pub fn generate_bulk(mut scenario: Scenario, scale: Scale) -> Scenario {
     let rng = &mut Rng::new(scenario.seed, RNG_STREAM + 1);
     scenario.about = "A node returns to a cluster with large values and slow links.".into();
     scenario.network.bandwidth = NonZeroU32::new(random_magnitude(rng, MBIT, scale.bandwidth));

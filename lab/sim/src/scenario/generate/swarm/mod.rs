@@ -8,9 +8,7 @@
 //! `power_loss` crashes all nodes at once, and `wrong_clocks` corrects wall clocks at a restart. `bandwidth` limits
 //! the links.
 
-mod bandwidth;
-#[cfg(test)]
-mod bandwidth_tests;
+pub(crate) mod bandwidth;
 mod driver;
 mod ending;
 mod power_loss;

@@ -1,9 +1,9 @@
 //! Tests that twins cause no violation with all rules enabled, and break agreement if certain rules are disabled.
 
 use quorumscope_core::rules::Rule;
+use quorumscope_lab::scenario::ProtocolName;
+use quorumscope_lab::twins::{Bounds, Report, enumerate};
 
-use super::{Bounds, Report, enumerate};
-use crate::scenario::ProtocolName;
 use crate::sweep;
 
 /// The most scenarios that one enumeration runs.

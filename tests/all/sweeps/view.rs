@@ -11,8 +11,9 @@ use quorumscope_lab::scenario::{Run, Scenario};
 use quorumscope_lab::sim::Coverage;
 use quorumscope_lab::testing::attacks::run_safely;
 use quorumscope_lab::testing::random_faults::{new_simulation, run_with_faults};
+use quorumscope_view::View;
 
-use crate::{View, sweep};
+use crate::sweep;
 
 /// Starts a scenario, and asserts that it survives being written and read again.
 fn start_run(toml: &str) -> Run {

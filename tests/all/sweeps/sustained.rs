@@ -1,8 +1,9 @@
 //! Sweeps with a load that never stops.
 
-use super::explore;
-use crate::protocols::ProtocolName;
-use crate::scenario::profile::{Profile, SHORTEST_RUN, generate};
+use quorumscope_lab::explore::explore;
+use quorumscope_lab::protocols::ProtocolName;
+use quorumscope_lab::scenario::profile::{Profile, SHORTEST_RUN, generate};
+
 use crate::sweep;
 
 /// Asserts that these seeds pass, and that the progress checks applied to each.

@@ -2,11 +2,12 @@
 
 use quorumscope_core::machine::any::AnyCommand;
 use quorumscope_core::machine::kv::Operation;
+use quorumscope_core::sim::HUNG_LATENCY;
 use quorumscope_core::types::{LogIndex, NodeId, Term, Time, TimeDelta};
+use quorumscope_lab::scenario::{ProtocolName, Run, Scenario, Selector, Step, StepCommand};
+use quorumscope_lab::sim::Workload;
+use quorumscope_lab::testing::{Scale, generate_bulk};
 
-use super::bandwidth::{Scale, generate_bulk};
-use crate::scenario::{ProtocolName, Run, Scenario, Selector, Step, StepCommand};
-use crate::sim::{HUNG_LATENCY, Workload};
 use crate::sweep;
 
 /// Up to 100 Mbit/s, 10 MB of state, and the largest value that a scenario accepts.

@@ -3,7 +3,7 @@
 //! The checks of progress make no claim about such runs, so each test states its own bounds. Half of the operations
 //! write 1 kB. With their signatures, a link of 100 kB/s carries about 160 operations a second.
 
-use crate::scenario::{Run, Scenario};
+use quorumscope_lab::scenario::{Run, Scenario};
 
 const LOW_BANDWIDTH_CLUSTER: &str = "nodes = 4\nnetwork.bandwidth = 100000";
 
