@@ -7,5 +7,6 @@ mod model_check;
 mod saturation;
 mod shrink;
 mod sustained;
+mod timeline;
 mod twins;
 mod view;
