@@ -21,7 +21,7 @@ pub enum Lane {
     Main,
     /// The optimised wasm builds, which often use only one core.
     Wasm,
-    /// Steps without short timeouts. They run at the lowest priority, on the cores that the other lanes leave idle.
+    /// Steps without short timeouts. They run at a low priority, mostly on the cores that the other lanes leave idle.
     Background,
 }
 

@@ -58,9 +58,10 @@ fn start_session() -> Result<()> {
     Ok(())
 }
 
-/// Gives this process and its future children the lowest scheduling priority.
+/// Gives this process and its future children a low scheduling priority.
 fn lower_priority() -> Result<()> {
-    const NICE: i32 = 19;
+    // This leaves a step a tenth of the share of another. With less, a simulation could starve until its time limit.
+    const NICE: i32 = 10;
     const AUTOGROUP: &str = "/proc/self/autogroup";
     process::setpriority_process(None, NICE)?;
     // With autogroups, Linux compares nice values only within a session.
