@@ -8,7 +8,7 @@ const EXIT_ENVIRONMENT = 3;
 /** The exit code of the executable after a panic. */
 const EXIT_PANIC = 101;
 
-process.stdout.on("error", ({ code, message }) => {
+process.stdout.on("error", (/** @type {NodeJS.ErrnoException} */ { code, message }) => {
   // A reader such as `head` has seen enough.
   if (code === "EPIPE") return;
   console.error(`quorumscope: standard output: ${message}`);

@@ -9,8 +9,8 @@ use std::env;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// The tests of `tests/all` that start an extra's command.
-const NEED_EXTRAS: &str = "(package(quorumscope-tests) and test(extras::))";
+/// The tests of the executable that cover more commands if it has the extras.
+const COVER_EXTRAS: &str = "(package(=quorumscope) and (kind(bin) or test(install::)))";
 
 /// The tests that compare the npm package's command with the executable.
 const NEED_PACKAGE: &str = "test(npm_package)";
@@ -53,19 +53,19 @@ pub fn build_all_tests() -> Result<()> {
 }
 
 fn build_command(scope: Scope) -> Command {
-    let mut command = paths::cargo_build(&["--profile=sweep", "--bins", "--example=bank_node"]);
+    let mut command = paths::cargo_build(&["--profile=sweep", "--bins", "--example=bank_node", "--example=seats"]);
     command.args(scope.cargo_options());
     command
 }
 
 pub fn test_simulations() -> Result<()> {
-    run_tests(&gate_profile("simulation"), Scope::Gate, &format!("not {NEED_EXTRAS}"))
+    run_tests(&gate_profile("simulation"), Scope::Gate, "all()")
 }
 
 pub fn test_nodes() -> Result<()> {
     build_executables(Scope::Gate)?;
     tools::install_npm_packages()?;
-    run_tests(&gate_profile("nodes"), Scope::Gate, &format!("not ({NEED_PACKAGE} or {NEED_EXTRAS})"))
+    run_tests(&gate_profile("nodes"), Scope::Gate, &format!("not {NEED_PACKAGE}"))
 }
 
 /// The caller has built the package.
@@ -76,7 +76,7 @@ pub fn test_npm_command() -> Result<()> {
 pub fn test_extras() -> Result<()> {
     build_executables(Scope::Extras)?;
     let packages: Vec<_> = extra_packages()?.iter().map(|name| format!("package(={name})")).collect();
-    run_tests("extras", Scope::Extras, &format!("{NEED_EXTRAS} or {}", packages.join(" or ")))
+    run_tests("extras", Scope::Extras, &format!("{COVER_EXTRAS} or {}", packages.join(" or ")))
 }
 
 pub fn test_nightly() -> Result<()> {
