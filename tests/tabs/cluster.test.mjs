@@ -15,6 +15,7 @@ import {
   untilMember,
   untilState,
   untilText,
+  within,
 } from "./harness.mjs";
 import { otherSite } from "./site.mjs";
 
@@ -147,10 +148,11 @@ test("two relays share a room over NATS, and killing a relay or NATS loses no wr
   const page = await site.open(browser, other.url);
   // Each relay connects at least one voter, and the second relay connects a majority.
   const links = [0, 1, 1].map((at) => host.link.replace(relays[0].url, relays[at].url));
-  await page.evaluate(async (links) => {
+  const joined = page.evaluate(async (links) => {
     const { join } = await import("/tab/join.js");
     window.tabs = await Promise.all(links.map((link, store) => join(link, { store: `s${store}` })));
   }, links);
+  await within("three tabs join", joined);
   await until("a tab leads", () => !host.room().isFounding && host.room().leader > 1);
   const health = async (relay) => (await fetch(`${relay.url}/health`)).status;
   const write = (at, key) =>

@@ -25,15 +25,20 @@ export const PHONE = { width: 390, height: 844 };
 /** Timeout for polling, browser startup and page operations. */
 const PATIENCE_MS = 90_000;
 
-/** Retries `attempt` until it returns a truthy value, and returns that value. Throws after `PATIENCE_MS`. */
+const deadline = () => sleep(PATIENCE_MS, undefined, { ref: false });
+
+/** Awaits `promise`. Throws after `PATIENCE_MS`. */
+export const within = (what, promise) =>
+  Promise.race([promise, deadline().then(() => Promise.reject(new Error(`${what}: timed out`)))]);
+
+/** Retries `attempt` until it returns a truthy value, and returns it. Throws after `PATIENCE_MS`, also if it hangs. */
 export async function until(what, attempt) {
   let last = "it is not so";
+  const timedOut = deadline();
   for (const end = Date.now() + PATIENCE_MS; Date.now() < end; await sleep(50)) {
-    const value = await Promise.resolve()
-      .then(attempt)
-      .catch((error) => {
-        last = error.message;
-      });
+    const value = await Promise.race([Promise.resolve().then(attempt), timedOut]).catch((error) => {
+      last = error.message;
+    });
     if (value) return value;
   }
   throw new Error(`${what}: ${last}`);
@@ -123,7 +128,7 @@ export class Site {
       stream.on("data", (data) => (output = (output + data).slice(-65_536)));
     const kill = async (signal = "SIGKILL") => {
       child.kill(signal);
-      return (await exited)[0];
+      return (await within(`${words[0]} exits after ${signal}`, exited))[0];
     };
     const said = (pattern) =>
       until(`${words[0]} says ${pattern}`, () => pattern.exec(output)?.[1] ?? Promise.reject(new Error(output)));
@@ -179,7 +184,7 @@ export class Site {
     const socket = new WebSocket(`ws://127.0.0.1:${port}/desk`).on("error", () => {});
     let room = { tabs: [] };
     socket.on("message", (text) => (room = { ...room, ...JSON.parse(text) }));
-    await once(socket, "open");
+    await within("the presenter connects", once(socket, "open"));
     socket.send(live.split("token=")[1]);
     this.atEnd(() => socket.terminate());
     const wish = (wish) => socket.send(JSON.stringify(wish));
@@ -239,7 +244,7 @@ export class Site {
       try {
         process.kill(-browser.processGroup, "SIGKILL");
       } catch {} // The browser has already exited.
-      await browser.exited;
+      await within("the browser exits", browser.exited);
       // A helper process outlives the main one for a moment, and still changes the profile.
       await until("the browser's helpers have ended", () => !hasRunningProcess(browser.processGroup));
     };
@@ -277,7 +282,13 @@ export const stateOf = (page) => page.evaluate(() => import("./tab/main.js").the
 
 /** Calls a method on the node running in tab.html. */
 export const call = (page, method, ...words) =>
-  page.evaluate(([method, words]) => import("./tab/main.js").then(({ tab }) => tab[method](...words)), [method, words]);
+  within(
+    `the tab's ${method}`,
+    page.evaluate(
+      ([method, words]) => import("./tab/main.js").then(({ tab }) => tab[method](...words)),
+      [method, words],
+    ),
+  );
 
 /** Waits until the node in tab.html is running and its state satisfies `fits`. Returns that state. */
 export const untilState = (page, what, fits) =>

@@ -83,13 +83,14 @@ for (const engine of ENGINES) {
 
     // A quorum is three of four, so without the primary it includes the tab.
     await until("four replicas", async () => (await ring(live)).filter(({ status }) => status === "up").length === 4);
-    const primary = `n${before.leader}`;
+    const view = await untilState(tab, "a native primary", ({ leader }) => leader && leader !== 4);
+    const primary = `n${view.leader}`;
     await click(live, `.ring [data-node=${primary}] .body`);
     await click(live, "[data-testid=menu-crash]");
     await until("the crash", async () => (await ring(live)).some(({ status }) => status === "crashed"));
     await tab.type("#value", "Delft\n");
     await untilText(tab, "#answer", /^Committed: x = Delft/);
-    assert.ok((await stateOf(tab)).term > before.term);
+    assert.ok((await stateOf(tab)).term > view.term);
     await until("a new primary", async () =>
       (await ring(live)).some(({ role, node }) => role === "leader" && node !== primary),
     );
@@ -118,7 +119,8 @@ for (const engine of ENGINES) {
 }
 
 test("a tab keeps its seat across a host restart, and the live view's client outvotes its lie", async ({ site }) => {
-  const options = ["--protocol", "pbft", "--nodes", 3, "--data", `${site.dir}/data`];
+  // With the long timeouts of this profile, no view change makes the tab the primary.
+  const options = ["--protocol", "pbft", "--profile", "wan", "--nodes", 3, "--data", `${site.dir}/data`];
   const first = await site.serve(options);
   const browser = await site.browser("chromium");
   const tab = await site.open(browser, first.link);
@@ -166,6 +168,10 @@ test("two phones of seven cannot break agreement, and three that collude can", a
     async () => (await fillOf(phones[0], "#ring [data-node=n2]")) === (await fillOf(projector, ".ring [data-node=n2]")),
   );
 
+  // Slow motion lengthens the timeouts. Otherwise eight phones on one busy machine keep changing views.
+  host.wish({ pace: "quarter" });
+  await until("the slow pace", () => host.room().pace === "quarter");
+
   // The phones in the order in which they become the primary, starting with the current one.
   const { term } = await untilLogged(phones[0], "set x = free");
   const seats = phones.map((_, at) => phones[(term + at) % 7]);
@@ -176,8 +182,6 @@ test("two phones of seven cannot break agreement, and three that collude can", a
   await untilText(projector, "[data-testid=rejections]", /Mallory/);
   await screenshot(client, "pbft-class-client");
 
-  // Slow motion lengthens the timeouts. Otherwise eight phones on one busy machine keep changing views.
-  host.wish({ pace: "quarter" });
   for (const phone of seats.slice(0, 2)) await behave(phone, "collude");
   await untilState(seats[0], "a coalition of two", ({ pbft }) => pbft.coalition.length === 2 && pbft.splitsWrites);
   await call(client, "set", "x", "Ann");

@@ -4,7 +4,7 @@ import { once } from "node:events";
 import { readFile } from "node:fs/promises";
 import { createServer } from "node:http";
 import { extname, join } from "node:path";
-import { DIST } from "./harness.mjs";
+import { DIST, within } from "./harness.mjs";
 
 const TYPES = { ".js": "text/javascript", ".wasm": "application/wasm" };
 
@@ -29,5 +29,6 @@ export async function otherSite(site) {
   });
   await once(server.listen(0, "127.0.0.1"), "listening");
   site.atEnd(() => server.close().closeAllConnections());
-  return { url: `http://lan.test:${server.address().port}/`, frozen: async () => (await once(server, "frozen"))[0] };
+  const frozen = async () => (await within("a worker freezes", once(server, "frozen")))[0];
+  return { url: `http://lan.test:${server.address().port}/`, frozen };
 }

@@ -14,6 +14,7 @@ import {
   untilMember,
   untilState,
   untilText,
+  within,
 } from "./harness.mjs";
 import { otherSite } from "./site.mjs";
 
@@ -95,7 +96,7 @@ for (const engine of ENGINES) {
         return { ...tab.state, took: performance.now() - began };
       }, host.link);
     const state = (page) => page.evaluate(() => tab.state);
-    await start(pages[0]);
+    await within("the first tab starts", start(pages[0]));
     const { node } = await until(
       "a learner",
       async () => (await state(pages[0])).role === "learner" && state(pages[0]),
@@ -109,7 +110,7 @@ for (const engine of ENGINES) {
       const frozen = other.frozen();
       await first.evaluate(() => new BroadcastChannel("freeze").postMessage(""));
       const thaw = await frozen;
-      const taken = await start(second);
+      const taken = await within("the second tab takes over", start(second));
       assert.deepEqual([taken.node, taken.runs], [node, true]);
       times.push(taken.took);
       thaw();
