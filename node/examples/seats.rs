@@ -1,6 +1,7 @@
 //! A seat reservation service with a planted bug, for the tutorial "Debug your own cluster".
 //!
-//! `seats run DIR` creates three nodes and sends requests until one fails. `seats replay DIR` replays the log of n1.
+//! `seats run DIR [PORT]` creates three nodes and sends requests until one fails. `seats replay DIR` replays the log
+//! of n1.
 
 use std::collections::BTreeMap;
 use std::error::Error;
@@ -11,13 +12,13 @@ use quorumscope_node::{ClusterPlan, Config, Context, Node, ReplayReport, StateMa
 use serde::{Deserialize, Serialize};
 
 #[derive(Default, Serialize, Deserialize)]
-pub(crate) struct Hall {
+struct Hall {
     owners: BTreeMap<u64, String>,
     last_gift_us: u64,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) enum Command {
+enum Command {
     Hold { seat: u64, owner: String },
     Gift { seat: u64, owner: String },
 }
@@ -38,9 +39,9 @@ impl StateMachine for Hall {
 }
 
 /// Returns the error of the first request that fails.
-pub(crate) async fn run(dir: &Path, plan: &ClusterPlan) -> Result<String, Box<dyn Error>> {
+async fn run(dir: &Path, port: u16) -> Result<String, Box<dyn Error>> {
     let mut nodes = Vec::new();
-    for config in Config::generate(dir, plan)? {
+    for config in Config::generate(dir, &ClusterPlan { port, ..ClusterPlan::default() })? {
         Node::<Hall>::init(&config)?;
         nodes.push(Node::start(config, Hall::default).await?);
     }
@@ -60,7 +61,7 @@ pub(crate) async fn run(dir: &Path, plan: &ClusterPlan) -> Result<String, Box<dy
     Ok(failure)
 }
 
-pub(crate) fn replay(dir: &Path) -> Result<ReplayReport, Box<dyn Error>> {
+fn replay(dir: &Path) -> Result<ReplayReport, Box<dyn Error>> {
     let config = Config::load(dir.join("n1/node.toml"))?;
     Ok(Node::replay(&config, Hall::default)?)
 }
@@ -69,9 +70,10 @@ pub(crate) fn replay(dir: &Path) -> Result<ReplayReport, Box<dyn Error>> {
 async fn main() -> Result<(), Box<dyn Error>> {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     match arguments.iter().map(String::as_str).collect::<Vec<_>>()[..] {
-        ["run", dir] => println!("{}", run(dir.as_ref(), &ClusterPlan::default()).await?),
+        ["run", dir] => println!("{}", run(dir.as_ref(), ClusterPlan::default().port).await?),
+        ["run", dir, port] => println!("{}", run(dir.as_ref(), port.parse()?).await?),
         ["replay", dir] => println!("{}", replay(dir.as_ref())?),
-        _ => return Err("expected `run DIR` or `replay DIR`".into()),
+        _ => return Err("expected `run DIR [PORT]` or `replay DIR`".into()),
     }
     Ok(())
 }

@@ -172,6 +172,7 @@ fn decode_event(bytes: Bytes) -> Option<LinkEvent> {
 mod tests {
     use futures_util::{SinkExt as _, StreamExt as _};
     use quorumscope_core::wire::Role;
+    use quorumscope_harness::asynchronous::with_timeout;
     use tokio::net::TcpListener;
 
     use super::*;
@@ -223,13 +224,13 @@ mod tests {
         let url = format!("ws://{}/peer", listener.local_addr().unwrap());
         let hello = Hello { role: Role::Host, room: "room".into(), token: "token".into(), cluster: None };
         let mut link = RelayLink::spawn(RelayAddress { url, hello }, 1);
-        let (stream, _) = listener.accept().await.unwrap();
+        let (stream, _) = with_timeout("the link connects", listener.accept()).await.unwrap();
         let mut relay = tokio_tungstenite::accept_async(stream).await.unwrap();
 
         // Receiving a frame shows that the link is connected.
         let frame = Frame::Resync { round: 1 };
         relay.send(frame.encode().into()).await.unwrap();
-        link.socket.events.recv().await.unwrap();
+        with_timeout("the frame arrives", link.socket.events.recv()).await.unwrap();
         link.is_up = true;
         assert!(!link.take_loss());
 
@@ -242,7 +243,7 @@ mod tests {
 
         // The relay drains the queue.
         for _ in 0..queued {
-            relay.next().await.unwrap().unwrap();
+            with_timeout("a queued frame arrives", relay.next()).await.unwrap().unwrap();
         }
         assert!(link.take_loss());
         assert!(!link.take_loss());

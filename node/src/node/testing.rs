@@ -73,9 +73,20 @@ impl<S: StateMachine> TestCluster<S> {
         nodes: u16,
         initial: impl Fn() -> S + Send + Sync + 'static,
     ) -> Result<Self, NodeError> {
+        Self::start_with(protocol, nodes, initial, |_| {}).await
+    }
+
+    /// Like [`Self::start`], and calls `adjust` on the configuration of each node.
+    pub(crate) async fn start_with(
+        protocol: ProtocolKind,
+        nodes: u16,
+        initial: impl Fn() -> S + Send + Sync + 'static,
+        adjust: fn(&mut Config),
+    ) -> Result<Self, NodeError> {
         let mut cluster =
             Self { nodes: Vec::new(), initial: Box::new(initial), deployment: Deployment::new(protocol, nodes)? };
-        for _ in 0..nodes {
+        for index in 0..nodes.into() {
+            adjust(cluster.config_mut(index));
             cluster.start_next_node().await?;
         }
         Ok(cluster)

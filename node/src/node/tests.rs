@@ -24,11 +24,12 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use quorumscope_harness::asynchronous::{STABLE_ELECTION_TIMEOUT, eventually, wait_until, with_timeout};
 use serde::{Deserialize, Serialize};
 
 use crate::testing::TestCluster;
 use crate::{Context, Hooks, LogIndex, Node, NodeId, ProtocolKind, Rejection, RequestError, Role, StateMachine};
-use crate::{SnapshotError, Snapshotter, SubscriptionError, Term, UnknownOutcome, Update};
+use crate::{Handle, SnapshotError, Snapshotter, Status, SubscriptionError, Term, UnknownOutcome, Update};
 
 /// Balances behind a lock. Applying a command to a second instance that shares the lock would count it twice.
 #[derive(Default)]
@@ -91,16 +92,39 @@ async fn start_confirmed_cluster<S: StateMachine>(
     cluster
 }
 
-async fn wait_for_status<S: StateMachine>(node: &Node<S>, condition: impl Fn(&crate::Status) -> bool) -> crate::Status {
-    let start = std::time::Instant::now();
-    loop {
-        let status = node.status().await.unwrap();
-        if condition(&status) {
-            return status;
-        }
-        assert!(start.elapsed() < Duration::from_secs(120), "{status:?}");
-        tokio::time::sleep(Duration::from_millis(20)).await;
+/// Starts three Raft or Paxos nodes, of which the first is the leader and stays so on a loaded machine.
+async fn start_stable_cluster(protocol: ProtocolKind) -> TestCluster<Bank> {
+    let lengthen_timeout = |config: &mut crate::Config| {
+        config.consensus.election_timeout = Some(STABLE_ELECTION_TIMEOUT);
+        config.consensus.heartbeat = Some(Duration::from_millis(50));
+    };
+    let cluster = TestCluster::start_with(protocol, 3, Bank::default, lengthen_timeout).await.unwrap();
+    for node in cluster.running() {
+        wait_for_status(node, "is connected", |status| status.peers.iter().all(|peer| peer.is_connected)).await;
     }
+    assert!(cluster.node(0).connection.replica.fire_timer().await);
+    assert_eq!(cluster.leader().await, Ok(0));
+    cluster
+}
+
+/// Waits until the status of `node` meets `condition`. The node is the subject of `description`.
+async fn wait_for_status<S: StateMachine>(
+    node: &Handle<S>,
+    description: &str,
+    condition: impl Fn(&Status) -> bool,
+) -> Status {
+    let description = format!("{} {description}", node.id());
+    eventually(&description, async || Some(node.status().await.unwrap()).filter(&condition)).await
+}
+
+/// Calls `propose` until `node` has a snapshot.
+async fn propose_until_snapshot<S: StateMachine>(node: &Handle<S>, mut propose: impl AsyncFnMut()) {
+    let proposing = async {
+        while node.status().await.unwrap().snapshot_index == LogIndex::ZERO {
+            propose().await;
+        }
+    };
+    with_timeout(&format!("{} has a snapshot", node.id()), proposing).await;
 }
 
 /// Implements `StateMachine` under the name `Queue`, which the releases of one application share.
@@ -141,7 +165,7 @@ async fn applies_each_deposit_once(protocol: ProtocolKind) {
         // The leader dies once it has applied some of the deposits, while others are in flight.
         let (_, mut applied) = cluster.node(leader).subscribe(|_| ()).await.unwrap();
         let kill = async {
-            applied.next().await;
+            with_timeout("the leader applies a deposit", applied.next()).await;
             cluster.kill(leader).await;
         };
         let (results, ()) = tokio::join!(join_all((0..40).map(|_| deposit_twice())), kill);
@@ -151,10 +175,8 @@ async fn applies_each_deposit_once(protocol: ProtocolKind) {
 
     // Continue until every node has taken a snapshot.
     let leader = cluster.node(cluster.leader().await.unwrap());
-    for node in 0..cluster_size(protocol).into() {
-        while cluster.node(node).status().await.unwrap().snapshot_index == LogIndex::ZERO {
-            balances.push(leader.propose(deposit(1)).await.unwrap().output);
-        }
+    for node in cluster.running() {
+        propose_until_snapshot(node, async || balances.push(leader.propose(deposit(1)).await.unwrap().output)).await;
     }
     let deposits = balances.len() as u64;
     balances.sort_unstable();
@@ -218,8 +240,7 @@ macro_rules! under_each_protocol {
         #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
         $(#[$attribute])*
         async fn $name() {
-            let limit = std::time::Duration::from_secs(300);
-            tokio::time::timeout(limit, super::$test(crate::ProtocolKind::$protocol)).await.expect("the test ends");
+            super::$test(crate::ProtocolKind::$protocol).await;
         }
     )*};
 }
@@ -245,14 +266,11 @@ async fn request_without_quorum_is_rejected_unless_it_reached_a_log() {
     cluster.node(0).propose(deposit(1)).await.unwrap();
     cluster.kill(1).await;
     cluster.kill(2).await;
-    let lone_node = cluster.node(0).with_timeout(Duration::from_millis(50));
-    while lone_node.status().await.unwrap().leader.is_some() {
-        tokio::time::sleep(Duration::from_millis(10)).await;
-    }
-    let lone_node = lone_node.with_timeout(Duration::from_secs(1));
+    wait_for_status(cluster.node(0), "knows no leader", |status| status.leader.is_none()).await;
+    let lone_node = cluster.node(0).with_timeout(Duration::from_secs(1));
     assert_eq!(lone_node.propose(deposit(100)).await, Err(Rejection::Unavailable.into()));
     assert_eq!(lone_node.read(total_balance).await, Err(Rejection::Unavailable));
-    assert!(lone_node.read_stale(total_balance).await.is_ok());
+    assert!(cluster.node(0).read_stale(total_balance).await.is_ok());
     cluster.restart(1).await.unwrap();
     assert_eq!(cluster.node(0).propose(deposit(1)).await.unwrap().output, 2, "a rejected command is never applied");
 
@@ -261,7 +279,7 @@ async fn request_without_quorum_is_rejected_unless_it_reached_a_log() {
     cluster.node(0).propose(deposit(1)).await.unwrap();
     cluster.kill(2).await;
     cluster.kill(3).await;
-    let result = cluster.node(0).with_timeout(Duration::from_millis(200)).propose(deposit(1)).await;
+    let result = cluster.node(0).with_timeout(Duration::from_secs(1)).propose(deposit(1)).await;
     assert_eq!(result, Err(RequestError::OutcomeUnknown(UnknownOutcome::TimedOut(Some(crate::Stage::Agreement)))));
 }
 
@@ -272,13 +290,14 @@ async fn subscription_continues_from_state_and_ends_at_shutdown() {
     cluster.node(1).read(total_balance).await.unwrap();
     let (before, mut updates) = cluster.node(1).subscribe(total_balance).await.unwrap();
     let applied = cluster.node(2).propose(deposit(2)).await.unwrap();
-    let Some(Ok(Update::Applied { context, command, output })) = updates.next().await else { panic!("no update") };
+    let update = with_timeout("the deposit is reported", updates.next()).await;
+    let Some(Ok(Update::Applied { context, command, output })) = update else { panic!("{update:?}") };
     assert_eq!((before, command, output), (5, deposit(2), 7));
     assert!(context.index <= applied.index && context.unix_time() > Duration::from_secs(1_700_000_000));
 
     let handle = cluster.node(1).handle();
     cluster.take(1).unwrap().shutdown().await;
-    assert!(updates.next().await.is_none());
+    assert!(with_timeout("the subscription ends", updates.next()).await.is_none());
     assert_eq!(handle.propose(deposit(1)).await, Err(Rejection::Stopped(crate::StopReason::Shutdown).into()));
 }
 
@@ -293,14 +312,15 @@ async fn subscription_reports_stall_and_continues() {
             cluster.kill(node).await;
         }
         let ((), mut updates) = cluster.node(0).subscribe(|_| ()).await.unwrap();
-        let first = tokio::time::timeout(Duration::from_secs(60), updates.next()).await.unwrap();
+        let first = with_timeout("the stall is reported", updates.next()).await;
         assert!(matches!(first, Some(Err(SubscriptionError::Stalled(crate::Stall::NoQuorum)))), "{first:?}");
         assert_eq!(cluster.node(0).status().await.unwrap().stall, Some(crate::Stall::NoQuorum));
         for node in other_nodes {
             cluster.restart(node).await.unwrap();
         }
         cluster.node(0).propose(deposit(2)).await.unwrap();
-        while !matches!(updates.next().await.unwrap(), Ok(Update::Applied { output: 2, .. })) {}
+        let is_deposit = async || matches!(updates.next().await.unwrap(), Ok(Update::Applied { output: 2, .. }));
+        wait_until("the deposit is reported", is_deposit).await;
     };
     tokio::join!(check_stall(ProtocolKind::Raft), check_stall(ProtocolKind::HotStuff));
 }
@@ -313,7 +333,7 @@ async fn subscriber_that_falls_behind_gets_an_error() {
         observer(quorumscope_core::machine::user::StateChange::Restored);
     }
     let last = loop {
-        match updates.next().await {
+        match with_timeout("an update arrives", updates.next()).await {
             Some(Ok(Update::Restored)) => {}
             other => break other,
         }
@@ -339,7 +359,7 @@ async fn node_built_in_code_calls_hooks_and_survives_panic_in_read() {
     Node::<Bank>::init(&config).unwrap();
     let (roles, mut role) = tokio::sync::watch::channel(Role::Follower);
     let node = Node::start_with_hooks(config, Bank::default, RoleReporter(roles)).await.unwrap();
-    role.wait_for(|role| *role == Role::Leader).await.unwrap();
+    with_timeout("the hook reports the leader's role", role.wait_for(|role| *role == Role::Leader)).await.unwrap();
 
     let handle = node.handle();
     assert!(tokio::spawn(async move { handle.read(|_| panic!("a bug")).await }).await.unwrap_err().is_panic());

@@ -1,10 +1,9 @@
 //! A state on disk under power loss, errors and an operator's mistakes, and with the node's other features.
 
 use std::ops::Range;
-use std::time::Duration;
 
 use futures_util::future::try_join_all;
-use quorumscope_harness::asynchronous::wait_until;
+use quorumscope_harness::asynchronous::{eventually, wait_until, with_timeout};
 use quorumscope_node::ProtocolKind::{self, HotStuff, Hybrid, Paxos, Pbft, Raft};
 use quorumscope_node::testing::TestCluster;
 use quorumscope_node::{ClusterPlan, Config, Handle, Node, NodeId, OnDisk, Update};
@@ -46,14 +45,10 @@ fn assert_mentions(message: impl ToString, expected: &str) {
     assert!(message.contains(expected), "{message:?} lacks {expected:?}");
 }
 
-async fn with_timeout<T>(future: impl Future<Output = T>) -> T {
-    tokio::time::timeout(Duration::from_secs(120), future).await.expect("timed out")
-}
-
 /// Returns why node 0 fails to start, or stops afterwards.
 async fn restart_until_stopped(cluster: &mut Cluster) -> String {
     match cluster.restart(0).await {
-        Ok(()) => with_timeout(cluster.node(0).stopped()).await.to_string(),
+        Ok(()) => with_timeout("the node stops", cluster.node(0).stopped()).await.to_string(),
         Err(error) => error.to_string(),
     }
 }
@@ -109,7 +104,10 @@ async fn retry_after_restart_is_applied_once() {
         leader_disk.state().blocking_method = "apply";
 
         let proposal = tokio::spawn(async move { proposer.propose(0).await });
-        wait_until(async || SimDisk::of_node(cluster.config(third_node)).state().committed.rows == [0]).await;
+        wait_until("the third node has committed the row", async || {
+            SimDisk::of_node(cluster.config(third_node)).state().committed.rows == [0]
+        })
+        .await;
         cluster.restart(third_node).await.unwrap();
         leader_disk.state().failing_method = "apply";
         leader_disk.state().blocking_method = "";
@@ -130,7 +128,10 @@ async fn error_stops_node_and_loses_nothing() {
         disk.state().failing_method = method;
         assert!(cluster.node(0).propose(EXPIRING_ROW).await.is_err() || method == "sync");
         assert!(cluster.node(0).take_snapshot().await.is_err());
-        assert_mentions(with_timeout(cluster.node(0).stopped()).await, &format!("{method} is broken"));
+        assert_mentions(
+            with_timeout("the node stops", cluster.node(0).stopped()).await,
+            &format!("{method} is broken"),
+        );
         cluster.kill(0).await;
         disk.lose_power();
         disk.state().failing_method = "";
@@ -205,13 +206,13 @@ async fn slow_transfer_needs_one_export() {
         }
         cluster.restart(2).await.unwrap();
         let ((), mut updates) = cluster.node(2).subscribe(|_| ()).await.unwrap();
-        wait_until(async || exports() > 0).await;
+        wait_until("an export begins", async || exports() > 0).await;
         append_and_compact(&cluster, 120, &[0, 1]).await;
         disks[0].state().blocking_method = "";
         disks[1].state().blocking_method = "";
 
         // Compact them again while the installation is blocked.
-        wait_until(async || disks[2].call_count("install") > 0).await;
+        wait_until("the installation begins", async || disks[2].call_count("install") > 0).await;
         append_and_compact(&cluster, 240, &[0, 1]).await;
         disks[2].state().blocking_method = "";
         assert_rows(&cluster, 360).await;
@@ -219,7 +220,8 @@ async fn slow_transfer_needs_one_export() {
         if cluster.node(0).status().await.unwrap().term == term {
             assert_eq!(disks[2].call_count("install"), 1, "{protocol}");
         }
-        while !matches!(with_timeout(updates.next()).await.unwrap(), Ok(Update::Restored)) {}
+        let restored = async { while !matches!(updates.next().await.unwrap(), Ok(Update::Restored)) {} };
+        with_timeout("the subscription reports the snapshot", restored).await;
     }
 }
 
@@ -231,7 +233,7 @@ async fn interrupted_installation_is_repeated_without_peers() {
         let disk = SimDisk::of_node(cluster.config(2));
         disk.state().failing_method = method;
         cluster.restart(2).await.unwrap();
-        assert_mentions(with_timeout(cluster.node(2).stopped()).await, "is broken");
+        assert_mentions(with_timeout("the node stops", cluster.node(2).stopped()).await, "is broken");
         for node in 0..3 {
             cluster.kill(node).await;
         }
@@ -270,7 +272,7 @@ async fn edited_database_is_detected() {
     SimDisk::of_node(cluster.config(2)).state().committed.rows.push(7);
     append_rows(cluster.node(0), 0..1).await;
     cluster.restart(2).await.unwrap();
-    assert_mentions(with_timeout(cluster.node(2).stopped()).await, "has diverged");
+    assert_mentions(with_timeout("the node stops", cluster.node(2).stopped()).await, "has diverged");
     cluster.kill(2).await;
     assert_rows(&cluster, 1).await;
 }
@@ -342,7 +344,7 @@ async fn corrected_migration_recovers_from_failed_commit() {
     let disk = SimDisk::of_node(cluster.config(0));
     disk.state().failing_method = "commit of the migration";
     let node = cluster.restart_as(0, ledger::<2>).await.unwrap();
-    assert_mentions(with_timeout(node.stopped()).await, "commit of the migration is broken");
+    assert_mentions(with_timeout("the node stops", node.stopped()).await, "commit of the migration is broken");
     node.kill().await;
 
     disk.state().failing_method = "";
@@ -419,17 +421,15 @@ async fn failed_export_keeps_sender_running() {
             SimDisk::of_node(cluster.config(node)).state().failing_method = method;
         }
         cluster.restart(2).await.unwrap();
-        let first_error = async {
-            loop {
-                for node in 0..2 {
-                    if let Some(error) = cluster.node(node).status().await.unwrap().snapshot_error {
-                        return error;
-                    }
+        let first_error = eventually("a sender reports the error", async || {
+            for node in 0..2 {
+                if let Some(error) = cluster.node(node).status().await.unwrap().snapshot_error {
+                    return Some(error);
                 }
-                tokio::time::sleep(Duration::from_millis(20)).await;
             }
-        };
-        assert_mentions(with_timeout(first_error).await, &format!("{method} is broken"));
+            None
+        });
+        assert_mentions(first_error.await, &format!("{method} is broken"));
         append_rows(cluster.node(0), 120..121).await;
     }
 }

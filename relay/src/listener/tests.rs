@@ -3,13 +3,11 @@
 use std::net::SocketAddr;
 
 use axum::routing::get;
+use quorumscope_harness::asynchronous::{wait_until, with_timeout};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
 use super::*;
-
-/// Only a broken relay takes this long.
-const TEST_TIMEOUT: Duration = Duration::from_secs(60);
 
 const REQUEST: &str = "GET / HTTP/1.1\r\nHost: localhost\r\n\r\n";
 const CLOSING_REQUEST: &str = "GET / HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n";
@@ -41,7 +39,7 @@ async fn connect_and_send(address: SocketAddr, text: &str) -> TcpStream {
 /// Reads until the relay closes or resets the connection.
 async fn read_until_closed(stream: &mut TcpStream) -> String {
     let mut bytes = Vec::new();
-    drop(timeout(TEST_TIMEOUT, stream.read_to_end(&mut bytes)).await.expect("the relay closes the connection"));
+    drop(with_timeout("the relay closes the connection", stream.read_to_end(&mut bytes)).await);
     String::from_utf8_lossy(&bytes).into()
 }
 
@@ -78,10 +76,5 @@ async fn client_that_stops_reading_is_dropped() {
         start_server(HttpLimits { write_timeout: Duration::from_millis(100), ..LONG_TIMEOUTS }).await;
     let mut stalled = connect_and_send(address, "GET /large HTTP/1.1\r\n\r\n").await;
     stalled.read_u8().await.unwrap();
-    let all_closed = async {
-        while socket_count.open_sockets() > 0 {
-            sleep(Duration::from_millis(10)).await;
-        }
-    };
-    timeout(TEST_TIMEOUT, all_closed).await.expect("the relay closes the connection");
+    wait_until("the relay closes the connection", async || socket_count.open_sockets() == 0).await;
 }

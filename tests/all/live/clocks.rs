@@ -4,13 +4,14 @@ use futures_util::{SinkExt as _, StreamExt as _};
 use quorumscope_core::record::{Body, Record};
 use quorumscope_core::types::{MonoTime, NodeId, RecordId, Time};
 use quorumscope_core::wire::{Frame, Records, Role};
+use quorumscope_harness::asynchronous::with_timeout;
 use quorumscope_server::Daemon;
 use quorumscope_server::config::NodeConfig;
 use quorumscope_server::keys::{self, ClusterPlan};
 use tokio::net::TcpListener;
 use tokio_tungstenite::tungstenite::Message;
 
-use super::harness::{TestConnection, TestRelay, Watcher, test_tokens, with_timeout};
+use super::harness::{TestConnection, TestRelay, Watcher, test_tokens};
 
 const N1: NodeId = NodeId(1);
 

@@ -4,13 +4,14 @@ use quorumscope_core::machine::kv::Operation;
 use quorumscope_core::record::{Body, Command};
 use quorumscope_core::types::{NodeId, TimeDelta};
 use quorumscope_core::wire::ErrorCode;
+use quorumscope_harness::asynchronous::eventually;
 use quorumscope_lab::sim::HUNG_LATENCY;
 use quorumscope_lab::state::Liveness;
 use quorumscope_server::config::NodeConfig;
 use quorumscope_server::keys::{self, ClusterPlan};
 use quorumscope_server::{Daemon, Host, HostSettings};
 
-use super::harness::{TestRelay, Watcher, test_tokens, with_timeout};
+use super::harness::{TestRelay, Watcher, test_tokens};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs nodes behind the relay"]
@@ -66,15 +67,13 @@ async fn watched_daemons_are_read_only() {
     // The watcher sees a write that goes directly to a daemon.
     let mut watcher = Watcher::controller(&relay).await;
     let operation = Operation::Set { key: "x".into(), value: "1".into() };
-    let write = with_timeout("a write", async {
-        loop {
-            for daemon in &daemons {
-                if let Ok(write) = daemon.node().execute(operation.clone(), None).await {
-                    return write;
-                }
+    let write = eventually("a write succeeds", async || {
+        for daemon in &daemons {
+            if let Ok(write) = daemon.node().execute(operation.clone(), None).await {
+                return Some(write);
             }
-            tokio::time::sleep(std::time::Duration::from_millis(20)).await;
         }
+        None
     })
     .await;
     watcher.wait_for_leader().await;
@@ -84,15 +83,8 @@ async fn watched_daemons_are_read_only() {
     watcher.wait_for_record("an arrival", |record| matches!(record.body, Body::Delivered { .. })).await;
 
     // The watcher sees a backup.
-    with_timeout("a backup", async {
-        for daemon in daemons.iter().cycle() {
-            if daemon.node().backup().await.is_ok() {
-                return;
-            }
-            tokio::time::sleep(std::time::Duration::from_millis(20)).await;
-        }
-    })
-    .await;
+    let mut candidates = daemons.iter().cycle();
+    eventually("a backup succeeds", async || candidates.next()?.node().backup().await.ok()).await;
     watcher.wait_for_record("the backup", |record| matches!(record.body, Body::BackupBegan { .. })).await;
 
     // The watcher cannot crash a daemon, but sees it stop.

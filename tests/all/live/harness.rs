@@ -1,9 +1,7 @@
 //! Relays, hosts and watchers on loopback, for tests.
 //!
-//! The helpers never sleep. A watcher reads frames until its condition holds,
-//! with a timeout that only a failure exceeds.
+//! A watcher reads frames until its condition holds, with a timeout that only a failure exceeds.
 
-use std::future::Future;
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -11,8 +9,9 @@ use futures_util::{SinkExt as _, StreamExt as _};
 use quorumscope_core::machine::kv::Operation;
 use quorumscope_core::protocols::raft::{AllOn, Config};
 use quorumscope_core::record::{Command, Record, Role as NodeRole, Verdict};
-use quorumscope_core::types::NodeId;
+use quorumscope_core::types::{NodeId, TimeDelta};
 use quorumscope_core::wire::{BlockReader, ClusterInfo, ErrorCode, Frame, Hello, Problem, Role};
+use quorumscope_harness::asynchronous::{STABLE_ELECTION_TIMEOUT, wait_until, with_timeout};
 use quorumscope_lab::state::Liveness;
 use quorumscope_relay::{LIVE_PATH, PEER_PATH, Relay, RoomSettings, Settings, Tokens};
 use quorumscope_server::config::ProtocolKind;
@@ -23,9 +22,6 @@ use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 use tokio_tungstenite::tungstenite::Message;
 use tokio_tungstenite::{MaybeTlsStream, WebSocketStream};
-
-/// Far beyond what any step takes on a loaded machine.
-const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The room of every test.
 pub const ROOM: &str = "main";
@@ -78,12 +74,22 @@ impl TestRelay {
     }
 
     pub fn start_host(&self, nodes: u32) -> Host {
-        self.start_host_with_spares(nodes, 0)
+        Host::start(self.host_settings(nodes, 0)).unwrap()
     }
 
-    /// Starts the given numbers of voters and of spare nodes, which are not members yet.
-    pub fn start_host_with_spares(&self, nodes: u32, spares: u32) -> Host {
-        Host::start(self.host_settings(nodes, spares)).unwrap()
+    /// Starts three voters and `spares` nodes that are not members yet. Returns a controller and the leader, which
+    /// keeps its role on a loaded machine.
+    pub async fn start_stable_host(&self, spares: u32) -> (Host, Watcher, NodeId) {
+        let host = Host::start(HostSettings { config: stable_config(3), ..self.host_settings(3, spares) }).unwrap();
+        let mut watcher = Watcher::controller(self).await;
+        for node in (1..=3 + spares).map(NodeId) {
+            watcher.wait_for_record(&format!("{node} has reached the relay"), |record| record.id.origin == node).await;
+        }
+        let leader = NodeId(1);
+        watcher.send_command(Command::Timeout(leader)).await.unwrap();
+        let followers = |view: &View| view.nodes.values().filter(|node| node.status.leader == Some(leader)).count();
+        watcher.wait_until("the voters know the leader", |view| followers(view) == 3).await;
+        (host, watcher, leader)
     }
 
     pub fn host_settings(&self, nodes: u32, spares: u32) -> HostSettings {
@@ -110,10 +116,13 @@ pub fn test_tokens() -> Tokens {
     }
 }
 
-/// Awaits `future`, and panics with `description` if it takes longer than [`TIMEOUT`].
-pub async fn with_timeout<T>(description: &str, future: impl Future<Output = T>) -> T {
-    let result = tokio::time::timeout(TIMEOUT, future).await;
-    result.unwrap_or_else(|_| panic!("{description}: not within {TIMEOUT:?}"))
+/// A Raft configuration in which only a fired timer or a transfer starts an election.
+pub fn stable_config(nodes: u32) -> Config<AllOn> {
+    let timeout = TimeDelta::from_secs(STABLE_ELECTION_TIMEOUT.as_secs());
+    Config {
+        election_timeout: (timeout, TimeDelta(2 * timeout.0)),
+        ..Config::new((1..=nodes).map(NodeId).collect(), AllOn)
+    }
 }
 
 /// One connection, as a browser or a node would make it.
@@ -123,7 +132,8 @@ pub struct TestConnection {
 
 impl TestConnection {
     pub async fn connect(url: &str) -> Self {
-        let (socket, _response) = with_timeout("connect", tokio_tungstenite::connect_async(url)).await.unwrap();
+        let (socket, _response) =
+            with_timeout("the relay accepts the connection", tokio_tungstenite::connect_async(url)).await.unwrap();
         Self { socket }
     }
 
@@ -136,18 +146,22 @@ impl TestConnection {
     }
 
     pub async fn send(&mut self, frame: &Frame) {
-        with_timeout("send", self.socket.send(Message::Binary(frame.encode()))).await.unwrap();
+        with_timeout("the frame is sent", self.socket.send(Message::Binary(frame.encode()))).await.unwrap();
     }
 
     /// The next frame; `None` once the connection is closed.
     pub async fn next_frame(&mut self) -> Option<Frame> {
-        loop {
-            match with_timeout("a frame", self.socket.next()).await? {
-                Ok(Message::Binary(bytes)) => return Some(Frame::decode(&bytes).expect("the relay sends frames")),
-                Ok(Message::Close(_)) | Err(_) => return None,
-                Ok(Message::Text(_) | Message::Ping(_) | Message::Pong(_) | Message::Frame(_)) => {}
+        // The relay's pings do not extend the deadline.
+        with_timeout("a frame arrives", async {
+            loop {
+                match self.socket.next().await? {
+                    Ok(Message::Binary(bytes)) => return Some(Frame::decode(&bytes).expect("the relay sends frames")),
+                    Ok(Message::Close(_)) | Err(_) => return None,
+                    Ok(Message::Text(_) | Message::Ping(_) | Message::Pong(_) | Message::Frame(_)) => {}
+                }
             }
-        }
+        })
+        .await
     }
 
     /// Reads until the connection closes, and returns the problem that the relay reported.
@@ -258,7 +272,7 @@ impl Watcher {
         self.last_command_number += 1;
         let number = self.last_command_number;
         self.connection.send(&Frame::Command { number, command }).await;
-        with_timeout("a command's answer", async {
+        with_timeout("the command gets a response", async {
             loop {
                 if let Frame::Done { number: completed_number, problem } = self.receive_frame().await
                     && completed_number == number
@@ -268,6 +282,18 @@ impl Watcher {
             }
         })
         .await
+    }
+
+    /// Repeats a command while it is rejected with `transient_error`.
+    pub async fn send_until_accepted(&mut self, command: Command, transient_error: ErrorCode) {
+        wait_until(&format!("{command:?} is accepted"), async || {
+            let Err(problem) = self.send_command(command.clone()).await else { return true };
+            assert_eq!(problem.code, transient_error, "{problem}");
+            // The relay closes a connection that exceeds its rate limit.
+            tokio::time::sleep(Duration::from_millis(50)).await;
+            false
+        })
+        .await;
     }
 
     /// The running leader of the highest term, if all running nodes know it.
@@ -289,15 +315,7 @@ impl Watcher {
         let operation = Operation::Set { key: "x".into(), value: value.into() };
         let text = operation.to_string();
         // A host that has just started may not have reached the relay yet.
-        with_timeout("a host accepts the write", async {
-            while let Err(problem) =
-                self.send_command(Command::Propose { to: None, operation: operation.encode() }).await
-            {
-                assert_eq!(problem.code, ErrorCode::NoHost, "{problem:?}");
-                tokio::time::sleep(Duration::from_millis(50)).await;
-            }
-        })
-        .await;
+        self.send_until_accepted(Command::Propose { to: None, operation: operation.encode() }, ErrorCode::NoHost).await;
         self.wait_until(&format!("{text} is done"), |view| {
             let mut operations = view.clients.values().flat_map(|client| &client.operations);
             operations.any(|call| {

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use quorumscope_core::record::{Body, Names, Stage, Symptom, SymptomKind, SymptomLog, TimedOutcome};
+use quorumscope_harness::asynchronous::{wait_until, with_timeout};
 use quorumscope_lab::protocols::ProtocolName;
 use quorumscope_node::testing::TestCluster;
 use quorumscope_node::{Context, ProtocolKind, Relay, StateMachine};
@@ -11,7 +12,7 @@ use quorumscope_view::incidents::find_incidents;
 use quorumscope_view::search::Query;
 use serde::{Deserialize, Serialize};
 
-use super::harness::{ROOM, TestRelay, Watcher, test_tokens, with_timeout};
+use super::harness::{ROOM, TestRelay, Watcher, test_tokens};
 
 #[derive(Default, Serialize, Deserialize)]
 struct Sleeper;
@@ -34,17 +35,16 @@ impl StateMachine for Sleeper {
 async fn slow_command_is_named_although_no_relay_ran() {
     for (protocol, node_count) in [(ProtocolKind::Raft, 3), (ProtocolKind::Pbft, 4)] {
         let mut cluster = TestCluster::start(protocol, node_count, Sleeper::default).await.unwrap();
-        cluster.config_mut(0).relay = Some(Relay::new("ws://127.0.0.1:1/peer", test_tokens().node));
+        // This relay never responds.
+        let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let url = format!("ws://{}", listener.local_addr().unwrap());
+        cluster.config_mut(0).relay = Some(Relay::new(url, test_tokens().node));
         cluster.restart(0).await.unwrap();
         let index = cluster.node(0).propose(1_000).await.unwrap().index;
         cluster.node(1).wait_for_index(index).await.unwrap();
         let file = cluster.config(1).node.data.join("n2.qs-symptoms");
-        with_timeout("the symptom is stored", async {
-            while !std::fs::read_to_string(&file).unwrap().contains("sleep 1000") {
-                tokio::time::sleep(Duration::from_millis(50)).await;
-            }
-        })
-        .await;
+        let is_stored = async || std::fs::read_to_string(&file).unwrap().contains("sleep 1000");
+        wait_until("the symptom is stored", is_stored).await;
 
         let relay = TestRelay::start_with(|relay| relay.watch_any(ROOM)).await;
         let restart_us = std::time::UNIX_EPOCH.elapsed().unwrap().as_micros() as u64;

@@ -25,8 +25,8 @@ async fn killed_leader_is_replaced_and_rejoins() {
     let relay = TestRelay::start().await;
     let host = relay.start_host(3);
     let mut watcher = Watcher::controller(&relay).await;
-    let old_leader = watcher.wait_for_leader().await;
     watcher.set_x("1").await;
+    let old_leader = watcher.wait_for_leader().await;
 
     // The others elect a new leader after the crash.
     let killed_at = std::time::Instant::now();
@@ -67,9 +67,7 @@ async fn killed_leader_is_replaced_and_rejoins() {
 #[ignore = "runs nodes behind the relay"]
 async fn late_observer_receives_current_node_status() {
     let relay = TestRelay::start().await;
-    let host = relay.start_host(3);
-    let mut controller = Watcher::controller(&relay).await;
-    controller.wait_for_leader().await;
+    let (host, mut controller, _) = relay.start_stable_host(0).await;
     controller.set_x("1").await;
     let mut late_observer = Watcher::observer(&relay).await;
     late_observer.wait_until_view_matches(&host, 3).await;
@@ -143,9 +141,7 @@ async fn invalid_commands_return_error_codes() {
     let mut hostless_watcher = Watcher::controller(&relay).await;
     let error = hostless_watcher.send_command(Command::Heal).await.unwrap_err();
     assert_eq!(error.code, ErrorCode::NoHost);
-    let host = relay.start_host(3);
-    let mut watcher = Watcher::controller(&relay).await;
-    watcher.wait_for_leader().await;
+    let (host, mut watcher, _) = relay.start_stable_host(0).await;
     let operation = Operation::Get { key: "x".into() }.encode();
     for (command, code) in [
         (Command::Crash(NodeId(9)), ErrorCode::UnknownNode),

@@ -10,6 +10,7 @@ use futures_util::StreamExt as _;
 use quorumscope_core::record::{Body, Record, Reporting};
 use quorumscope_core::rng::Rng;
 use quorumscope_core::types::{LogIndex, NodeId};
+use quorumscope_harness::asynchronous::with_timeout;
 use quorumscope_lab::protocols::ProtocolName;
 use quorumscope_lab::state::Liveness;
 use quorumscope_lab::trace;
@@ -31,9 +32,6 @@ use super::harness::{ROOM, TestConnection, TestRelay, Watcher, test_tokens};
 
 /// A run mostly waits, so several share the machine.
 const CONCURRENT_RUNS: usize = 10;
-
-/// Only detects a hang. The worst run takes 30 s, but a busy machine slows down both the nodes and the proxies.
-const TIMEOUT: Duration = Duration::from_secs(600);
 
 #[derive(Default, Serialize, Deserialize)]
 struct Register(u64);
@@ -266,8 +264,6 @@ fn check_records<'a>(records: impl Iterator<Item = &'a Record>, truth: &Truth, c
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs nodes behind the relay"]
 async fn view_agrees_with_the_nodes_on_bad_links() {
-    let run = async |seed| {
-        tokio::time::timeout(TIMEOUT, check_run(seed)).await.unwrap_or_else(|_| panic!("seed {seed} hangs"))
-    };
+    let run = async |seed| with_timeout(&format!("the run of seed {seed} ends"), check_run(seed)).await;
     futures_util::stream::iter(crate::sweep::long::seeds(0..200)).for_each_concurrent(CONCURRENT_RUNS, run).await;
 }

@@ -1,16 +1,14 @@
 //! Nodes that a program runs itself, without a host, over a relay on loopback.
 
-use std::time::Duration;
-
 use quorumscope_core::membership::MembershipChange;
 use quorumscope_core::protocol::OperatorResponse;
-use quorumscope_core::protocols::raft::{AllOn, Config};
-use quorumscope_core::record::Role as NodeRole;
+use quorumscope_core::record::{Progress, Role as NodeRole};
 use quorumscope_core::types::{NodeId, Term};
 use quorumscope_core::wire::{Hello, Role};
+use quorumscope_harness::asynchronous::{eventually, with_timeout};
 use quorumscope_server::{Clock, MemoryStore, Node, NodeSettings, RelayAddress};
 
-use super::harness::{ROOM, TestRelay, test_tokens, with_timeout};
+use super::harness::{ROOM, TestRelay, stable_config, test_tokens};
 
 const CLUSTER_ID: u64 = 9;
 
@@ -21,7 +19,7 @@ fn start_node(relay: &TestRelay, node: NodeId) -> Node {
     let settings = NodeSettings {
         node,
         cluster: CLUSTER_ID,
-        config: Config::new((1..=3).map(NodeId).collect(), AllOn),
+        config: stable_config(3),
         relay: Some(RelayAddress { url: relay.peer_url(), hello }),
         seed: u64::from(node.0),
         clock: Clock::since_epoch(0),
@@ -29,28 +27,25 @@ fn start_node(relay: &TestRelay, node: NodeId) -> Node {
     Node::start(settings, MemoryStore::formatted(CLUSTER_ID, node, &[1, 2, 3].map(NodeId))).expect("a formatted store")
 }
 
-/// Waits for a leader with `followers` followers that have all committed entries. Returns its index and term.
-async fn await_leader(nodes: &[(NodeId, Node)], followers: usize) -> (usize, Term) {
-    loop {
-        for (index, (_, node)) in nodes.iter().enumerate() {
-            let Some(report) = node.report().await else { continue };
-            let is_caught_up = |follower: &quorumscope_core::record::Progress| follower.matched >= report.status.commit;
-            // All nodes follow, so the successor is not behind.
-            if report.status.role == NodeRole::Leader
-                && report.status.commit.0 > 0
-                && report.status.progress.iter().filter(|follower| is_caught_up(follower)).count() == followers
-            {
-                return (index, report.status.term);
-            }
+/// Makes `node` the leader, and waits until `followers` nodes have all committed entries. Returns its term.
+async fn await_followers(node: &Node, followers: usize) -> Term {
+    eventually("the followers have caught up", async || {
+        let status = node.report().await?.status;
+        // Pre-votes are lost until the nodes have reached the relay.
+        if matches!(status.role, NodeRole::Follower | NodeRole::PreCandidate) {
+            assert!(node.fire_timer().await);
         }
-        tokio::time::sleep(Duration::from_millis(5)).await;
-    }
+        let is_caught_up = |follower: &&Progress| follower.matched >= status.commit;
+        let is_followed = status.commit.0 > 0 && status.progress.iter().filter(is_caught_up).count() == followers;
+        if status.role == NodeRole::Leader && is_followed { Some(status.term) } else { None }
+    })
+    .await
 }
 
 /// Stops the leader. A new term must begin before it exits, so that no node waits for an election timeout.
 async fn assert_shutdown_starts_new_term(mut nodes: Vec<(NodeId, Node)>) {
-    let (index, term) = with_timeout("a leader", await_leader(&nodes, nodes.len() - 1)).await;
-    let (_, old_leader) = nodes.remove(index);
+    let term = await_followers(&nodes[0].1, nodes.len() - 1).await;
+    let (_, old_leader) = nodes.remove(0);
     with_timeout("the leader stops", old_leader.stop()).await;
     let mut highest_term = Term(0);
     for (_, node) in &nodes {
@@ -77,9 +72,9 @@ async fn shutdown_transfers_leadership() {
 async fn shutdown_transfer_skips_observers() {
     let relay = TestRelay::start().await;
     let nodes: Vec<(NodeId, Node)> = (1..=4).map(NodeId).map(|node| (node, start_node(&relay, node))).collect();
-    let (index, _) = with_timeout("a leader", await_leader(&nodes, 2)).await;
+    await_followers(&nodes[0].1, 2).await;
     let change = MembershipChange { observe: vec![NodeId(4)], ..MembershipChange::default() };
-    let (_, leader) = &nodes[index];
+    let (_, leader) = &nodes[0];
     let response = leader.change_members(change).await;
     assert!(matches!(response, Some(OperatorResponse::ChangeAccepted { .. })), "{response:?}");
     assert_shutdown_starts_new_term(nodes).await;

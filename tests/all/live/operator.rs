@@ -50,9 +50,7 @@ fn removing(node: NodeId) -> MembershipChange {
 #[ignore = "runs nodes behind the relay"]
 async fn removed_voter_rejoins_as_learner_and_is_promoted() {
     let relay = TestRelay::start().await;
-    let host = relay.start_host(3);
-    let mut watcher = Watcher::controller(&relay).await;
-    let leader = watcher.wait_for_leader().await;
+    let (host, mut watcher, leader) = relay.start_stable_host(0).await;
     watcher.set_x("1").await;
     assert!(watcher.cluster.as_ref().is_some_and(|cluster| cluster.abilities.contains(&Capability::Members)));
     let nodes = [1, 2, 3].map(NodeId);
@@ -78,10 +76,8 @@ async fn removed_voter_rejoins_as_learner_and_is_promoted() {
     await_membership(&mut watcher, leader, &voters, &[leaving_node]).await;
     watcher.wait_until("it learns", |view| view.nodes[&leaving_node].status.role == Role::Learner).await;
     // The node is not promoted until it has caught up, and the operator is informed.
-    while let Err(problem) = reconfigure(&mut watcher, leader, promoting(leaving_node)).await {
-        assert_eq!(problem.code, ErrorCode::WrongState, "{problem}");
-        tokio::time::sleep(std::time::Duration::from_millis(10)).await;
-    }
+    let promotion = Command::Reconfigure { node: leader, change: promoting(leaving_node) };
+    watcher.send_until_accepted(promotion, ErrorCode::WrongState).await;
     await_membership(&mut watcher, leader, &nodes, &[]).await;
     watcher.set_x("2").await;
     host.stop().await;
@@ -93,31 +89,19 @@ async fn removed_voter_rejoins_as_learner_and_is_promoted() {
 #[ignore = "runs nodes behind the relay"]
 async fn spare_node_joins_only_when_added() {
     let relay = TestRelay::start().await;
-    let host = relay.start_host_with_spares(3, 1);
-    let mut watcher = Watcher::controller(&relay).await;
+    let (host, mut watcher, leader) = relay.start_stable_host(1).await;
     let voters = [1, 2, 3].map(NodeId);
     let spare = NodeId(4);
-    let find_leader = |view: &View| voters.into_iter().find(|node| view.nodes[node].status.role == Role::Leader);
-    watcher
-        .wait_until("a leader that the voters know", |view| {
-            view.nodes.len() == 4
-                && find_leader(view)
-                    .is_some_and(|leader| voters.iter().all(|voter| view.nodes[voter].status.leader == Some(leader)))
-        })
-        .await;
     assert_eq!(watcher.view.voters, voters, "the first record lists the voters");
     assert_eq!(watcher.cluster.as_ref().map(|cluster| cluster.nodes.len()), Some(4));
-    let leader = find_leader(&watcher.view).expect("a leader");
     watcher.set_x("1").await;
     let report = host.report(spare).await.expect("the node is up");
     assert_eq!((report.status.role, report.status.term.0, report.log.len()), (Role::Learner, 0, 0), "a waiting spare");
 
     reconfigure(&mut watcher, leader, adding(spare)).await.unwrap();
     await_membership(&mut watcher, leader, &voters, &[spare]).await;
-    while let Err(problem) = reconfigure(&mut watcher, leader, promoting(spare)).await {
-        assert_eq!(problem.code, ErrorCode::WrongState, "{problem}");
-        tokio::time::sleep(std::time::Duration::from_millis(10)).await;
-    }
+    let promotion = Command::Reconfigure { node: leader, change: promoting(spare) };
+    watcher.send_until_accepted(promotion, ErrorCode::WrongState).await;
     await_membership(&mut watcher, leader, &[1, 2, 3, 4].map(NodeId), &[]).await;
     watcher.wait_until("it follows", |view| view.nodes[&spare].status.role == Role::Follower).await;
     host.stop().await;
@@ -128,9 +112,7 @@ async fn spare_node_joins_only_when_added() {
 #[ignore = "runs nodes behind the relay"]
 async fn reads_complete_without_log_entries() {
     let relay = TestRelay::start().await;
-    let host = relay.start_host(3);
-    let mut watcher = Watcher::controller(&relay).await;
-    let leader = watcher.wait_for_leader().await;
+    let (host, mut watcher, leader) = relay.start_stable_host(0).await;
     watcher.set_x("1").await;
     let follower = [1, 2, 3].map(NodeId).into_iter().find(|node| *node != leader).unwrap();
     let query = Operation::Get { key: "x".into() }.encode();

@@ -8,6 +8,7 @@ use quorumscope_core::wire::{
     ClusterInfo, ErrorCode, Frame, MAX_REQUEST_BYTES, RELAY, Records, Role, StoreKind, VERSION,
 };
 use quorumscope_core::{protocols::raft, types::ClientId};
+use quorumscope_harness::asynchronous::with_timeout;
 use quorumscope_view::View;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
@@ -16,7 +17,7 @@ use tokio::task::JoinSet;
 use tokio_tungstenite::tungstenite::client::IntoClientRequest as _;
 use tokio_tungstenite::tungstenite::{Error, Message};
 
-use super::harness::{TestConnection, TestRelay, Watcher, test_tokens, with_timeout};
+use super::harness::{TestConnection, TestRelay, Watcher, test_tokens};
 
 const N1: NodeId = NodeId(1);
 
@@ -44,7 +45,7 @@ async fn relay_rejects_foreign_origin_and_dns_rebinding() {
         for url in [relay.live_url(), relay.peer_url()] {
             let mut request = url.into_client_request().unwrap();
             request.headers_mut().insert(name, value.parse().unwrap());
-            let rejected = with_timeout("an answer", tokio_tungstenite::connect_async(request)).await;
+            let rejected = with_timeout("the relay responds", tokio_tungstenite::connect_async(request)).await;
             let Err(Error::Http(response)) = rejected else { panic!("{name}: {value} was accepted") };
             assert_eq!(response.status(), 403);
         }
@@ -71,22 +72,24 @@ async fn invalid_frame_closes_only_its_connection() {
         // Random bytes after our version byte. They must not form a short frame that a client may send unsolicited.
         let mut bytes = vec![VERSION, 0xFF];
         bytes.extend((0..rng.below(100)).map(|_| rng.bits() as u8));
-        with_timeout("send", connection.socket.send(Message::Binary(bytes.into()))).await.unwrap();
+        with_timeout("the frame is sent", connection.socket.send(Message::Binary(bytes.into()))).await.unwrap();
         assert_eq!(connection.close_reason().await.map(|problem| problem.code), Some(ErrorCode::Malformed));
     }
 
     // A text frame, another version and an oversized frame each close the connection too.
     let mut text_client = TestConnection::join(&relay.live_url(), Role::Controller, &test_tokens().controller).await;
-    with_timeout("send", text_client.socket.send(Message::Text("hello".into()))).await.unwrap();
+    with_timeout("the frame is sent", text_client.socket.send(Message::Text("hello".into()))).await.unwrap();
     assert_eq!(text_client.close_reason().await.map(|problem| problem.code), Some(ErrorCode::Malformed));
     let mut wrong_version_client = TestConnection::connect(&relay.live_url()).await;
-    with_timeout("send", wrong_version_client.socket.send(Message::Binary(vec![VERSION + 1, 0].into()))).await.unwrap();
+    with_timeout("the frame is sent", wrong_version_client.socket.send(Message::Binary(vec![VERSION + 1, 0].into())))
+        .await
+        .unwrap();
     assert_eq!(wrong_version_client.close_reason().await.map(|problem| problem.code), Some(ErrorCode::WrongVersion));
     let mut oversized_client =
         TestConnection::join(&relay.live_url(), Role::Controller, &test_tokens().controller).await;
     // The relay may hang up before all of it is sent.
     let _ = with_timeout(
-        "send",
+        "the frame is sent",
         oversized_client.socket.send(Message::Binary(vec![VERSION; MAX_REQUEST_BYTES + 1].into())),
     )
     .await;
@@ -112,7 +115,7 @@ async fn relay_reports_rate_limit() {
             break;
         }
     }
-    let _ = with_timeout("send", connection.socket.flush()).await;
+    let _ = with_timeout("the frame is sent", connection.socket.flush()).await;
     assert_eq!(connection.close_reason().await.map(|problem| problem.code), Some(ErrorCode::TooFast));
     relay.stop().await;
 }
@@ -183,7 +186,8 @@ async fn late_viewer_gets_the_present_first_and_stalled_one_blocks_nobody() {
     let has_state = |view: &View| view.nodes.get(&N1).is_some_and(|node| node.incarnation == Incarnation(7));
     late_viewer.wait_until("the state of the node", has_state).await;
     assert!(late_viewer.view.gaps > 0 && late_viewer.records.iter().all(|record| !published.contains(&record.id)));
-    while !matches!(late_viewer.try_receive_frame().await.unwrap(), Frame::Filled(_)) {}
+    let filling = async { while !matches!(late_viewer.try_receive_frame().await.unwrap(), Frame::Filled(_)) {} };
+    with_timeout("the gap is filled", filling).await;
     let filled = late_viewer.past_records.iter().map(|record| record.id).filter(|id| id.origin == N1);
     assert_eq!(Vec::from_iter(filled), published);
 

@@ -4,13 +4,14 @@ use std::sync::Arc;
 
 use futures_util::{SinkExt as _, StreamExt as _};
 use quorumscope_core::types::NodeId;
+use quorumscope_harness::asynchronous::with_timeout;
 use quorumscope_relay::{Relay, Settings, Switch, SwitchSettings};
 use quorumscope_tabs::frame::{self, DownFrame, Lane, Registration, RelayRejection, UpFrame};
 use quorumscope_tabs::trust::{Address, Credential, Grant, Key, Rights, Room};
 use tokio::sync::oneshot;
 use tokio_tungstenite::tungstenite::Message;
 
-use super::harness::{TestConnection, with_timeout};
+use super::harness::TestConnection;
 
 const TOKEN: &str = "the relay's token";
 /// The incarnation with which [`SwitchClient::join`] registers.
@@ -75,8 +76,10 @@ impl SwitchClient {
     }
 
     async fn next_frame(&mut self) -> DownFrame {
-        frame::decode(&with_timeout("a frame", self.connection.socket.next()).await.unwrap().unwrap().into_data())
-            .unwrap()
+        frame::decode(
+            &with_timeout("a frame arrives", self.connection.socket.next()).await.unwrap().unwrap().into_data(),
+        )
+        .unwrap()
     }
 }
 

@@ -114,11 +114,11 @@ fn restored_cluster_keeps_data_and_sessions() {
 #[ignore = "starts the executable"]
 fn kv_command_sets_gets_and_deletes() {
     let cluster = Cluster::launch(raft_plan());
-    cluster.run_cli("kv set app/x 1");
+    cluster.run_cli("kv set app/x 1 --timeout 60s");
     assert_eq!(cluster.get("app/x").as_deref(), Some("1"));
     cluster.set("app/x", "two");
-    assert_eq!(cluster.run_cli("kv get app/x").trim(), "two");
-    cluster.run_cli("kv delete app/x");
+    assert_eq!(cluster.run_cli("kv get app/x --timeout 60s").trim(), "two");
+    cluster.run_cli("kv delete app/x --timeout 60s");
     assert_eq!(cluster.get("app/x"), None);
-    assert!(cluster.try_run_cli("kv get app/x").is_err());
+    assert!(cluster.try_run_cli("kv get app/x --timeout 60s").is_err());
 }

@@ -11,7 +11,7 @@ use serde_json::Value;
 
 use crate::command::binary;
 use crate::http::{Connection, Reply};
-use crate::process::{Process, Sandbox, Signal};
+use crate::process::{Process, Sandbox, Signal, run};
 use crate::{TIMEOUT, eventually, wait_until};
 
 /// The names of the protocols.
@@ -193,8 +193,7 @@ impl Cluster {
 
     /// Runs a command. Returns its output if it succeeds, and its error message if not.
     pub fn try_run_cli(&self, arguments: &str) -> Result<String, String> {
-        let output = self.cli_command(arguments).output();
-        let output = output.unwrap_or_else(|error| panic!("cannot start {}: {error}", self.plan.binary.display()));
+        let output = run(&mut self.cli_command(arguments));
         let to_text = |bytes| String::from_utf8_lossy(bytes).into_owned();
         if output.status.success() { Ok(to_text(&output.stdout)) } else { Err(to_text(&output.stderr)) }
     }

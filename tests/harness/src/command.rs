@@ -6,6 +6,8 @@ use std::{env, fs};
 
 use serde_json::Value;
 
+use crate::process::run;
+
 /// Returns the executable under test.
 ///
 /// Cargo names it for the tests of the package `quorumscope`. Other tests take `QUORUMSCOPE_BIN`, or else the
@@ -22,6 +24,17 @@ pub fn binary() -> PathBuf {
         binary.display()
     );
     binary
+}
+
+/// Returns an example of `quorumscope-node`, from the same build profile as [`binary`].
+///
+/// # Panics
+/// Panics if the file does not exist.
+pub fn node_example(name: &str) -> PathBuf {
+    let example = binary().with_file_name("examples").join(name);
+    let build_command = format!("cargo build -p quorumscope-node --example {name}");
+    assert!(example.is_file(), "there is no {}: build it with `{build_command}`", example.display());
+    example
 }
 
 /// Returns a directory such as `target/debug`. Cargo puts a test executable below its `build` or `examples`.
@@ -41,7 +54,7 @@ pub fn test_dir(name: &str) -> PathBuf {
 
 /// Runs a command to its end.
 pub fn quorumscope(arguments: &[&str]) -> Output {
-    Command::new(binary()).args(arguments).output().expect("the binary starts")
+    run(Command::new(binary()).args(arguments))
 }
 
 /// Decodes the output of a command.

@@ -5,19 +5,38 @@ use std::io::{BufRead as _, BufReader, Read};
 use std::net::{Ipv4Addr, TcpListener};
 use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdout, Command, ExitStatus, Output, Stdio};
-use std::sync::mpsc::{self, Receiver};
-use std::time::Duration;
+use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
+use std::time::{Duration, Instant};
 
 use rustix::process::Pid;
 pub use rustix::process::Signal;
 
 use crate::eventually;
 
-/// How long a process may take to print a line. An unoptimised sweep prints only at its end.
-const LINE_TIMEOUT: Duration = Duration::from_secs(300);
+/// How long a process may take for the output that a test waits for. An unoptimised sweep prints only at its end, but
+/// the gate ends a test after three minutes.
+const OUTPUT_TIMEOUT: Duration = Duration::from_secs(160);
 
 /// How many lines of each log a failure prints.
 const LOG_LINES: usize = 25;
+
+/// Runs a command to its end, without input.
+///
+/// # Panics
+/// Kills the process and panics if it does not end in time.
+#[track_caller]
+pub fn run(command: &mut Command) -> Output {
+    let child = command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn();
+    let child = child.unwrap_or_else(|error| panic!("cannot start {:?}: {error}", command.get_program()));
+    let pid = Pid::from_child(&child);
+    let (sender, receiver) = mpsc::channel();
+    std::thread::spawn(move || sender.send(child.wait_with_output()));
+    let Ok(output) = receiver.recv_timeout(OUTPUT_TIMEOUT) else {
+        let _ = rustix::process::kill_process(pid, Signal::KILL);
+        panic!("timed out after {OUTPUT_TIMEOUT:?} waiting until {command:?} ends");
+    };
+    output.expect("the output can be read")
+}
 
 /// A child process that is killed and reaped on drop.
 #[derive(Debug)]
@@ -131,9 +150,10 @@ impl Lines {
     /// Waits for a line that contains `needle`. Returns all lines up to and including that one.
     #[track_caller]
     pub fn read_until(&self, needle: &str) -> Vec<String> {
+        let deadline = Instant::now() + OUTPUT_TIMEOUT;
         let mut lines = Vec::new();
         loop {
-            let line = match self.0.recv_timeout(LINE_TIMEOUT) {
+            let line = match self.next_before(deadline) {
                 Ok(line) => line,
                 Err(error) => panic!("no line contains {needle:?} ({error}): {lines:#?}"),
             };
@@ -153,8 +173,14 @@ impl Lines {
     }
 
     fn read_to_end(&self) -> Vec<u8> {
-        let lines: Vec<_> = std::iter::from_fn(|| self.0.recv_timeout(LINE_TIMEOUT).ok()).collect();
+        let deadline = Instant::now() + OUTPUT_TIMEOUT;
+        let lines: Vec<_> = std::iter::from_fn(|| self.next_before(deadline).ok()).collect();
+        assert!(Instant::now() < deadline, "timed out waiting until the output ends: {lines:#?}");
         lines.join("\n").into_bytes()
+    }
+
+    fn next_before(&self, deadline: Instant) -> Result<String, RecvTimeoutError> {
+        self.0.recv_timeout(deadline.checked_duration_since(Instant::now()).ok_or(RecvTimeoutError::Timeout)?)
     }
 }
 

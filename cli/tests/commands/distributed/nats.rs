@@ -3,15 +3,12 @@
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::TcpStream;
 use std::process::Command;
-use std::time::Duration;
 
 use quorumscope_harness::command::binary;
 use quorumscope_harness::process::PipedProcess;
+use quorumscope_harness::{TIMEOUT, wait_until};
 
 use super::{BYZANTINE_SWEEP, FAULT_FREE_SWEEP, exit_code_and_report, lossy_text, quorumscope, split_words, test_dir};
-
-/// A generous timeout that only expires if a test hangs.
-const TIMEOUT: Duration = Duration::from_secs(300);
 
 /// The port argument that makes `nats-server` choose a free port.
 const ANY_PORT: &str = "-1";
@@ -39,7 +36,8 @@ impl RawClient {
 
     /// Returns the next line that starts with `prefix`.
     fn read_line_starting_with(&mut self, prefix: &str) -> String {
-        (&mut self.0).lines().map(Result::unwrap).find(|line| line.starts_with(prefix)).unwrap()
+        let mut lines = (&mut self.0).lines().map(|line| line.expect("the server sends a line in time"));
+        lines.find(|line| line.starts_with(prefix)).expect("the server keeps the connection")
     }
 }
 
@@ -143,7 +141,7 @@ fn worker_retries_rejected_queue_creation() {
     client.read_line_starting_with("{");
 
     let worker = start_worker(&address);
-    while !client.read_line_starting_with("{").contains("overlap") {}
+    wait_until("the worker's stream is rejected", || client.read_line_starting_with("{").contains("overlap"));
     client.publish("$JS.API.STREAM.DELETE.X _INBOX.test", "");
     worker.stdout.wait_for("waiting for jobs");
 }

@@ -11,7 +11,8 @@ use quorumscope_core::membership::Membership;
 use quorumscope_core::protocols::raft::ConfigError;
 use quorumscope_core::record::Role;
 use quorumscope_core::storage::{LogGap, Write};
-use quorumscope_core::types::{ClientId, LogIndex, RequestNumber, Term};
+use quorumscope_core::types::{ClientId, LogIndex, RequestNumber, Term, TimeDelta};
+use quorumscope_harness::asynchronous::{STABLE_ELECTION_TIMEOUT, TIMEOUT, wait_until};
 
 use quorumscope_core::protocols::raft::{AllOn, Config};
 use quorumscope_core::storage::DiskImage;
@@ -20,12 +21,12 @@ use quorumscope_node::os::clock::Clock;
 use quorumscope_node::storage::store::StoreError;
 
 use super::*;
+use crate::api::testing::elect;
 use quorumscope_node::storage::disk::{Disk, DiskFaults};
 use quorumscope_node::storage::store::MemoryStore;
 
 const CLUSTER_ID: u64 = 9;
 const N1: NodeId = NodeId(1);
-const TIMEOUT: Duration = Duration::from_secs(20);
 
 #[derive(Clone, Default)]
 struct HookLog(Arc<Mutex<Vec<String>>>);
@@ -68,10 +69,12 @@ fn start_node(voter_count: u32, store: &MemoryStore<HardState>, hook_log: &HookL
 }
 
 fn node_settings(voter_count: u32) -> NodeSettings {
+    let timeout = TimeDelta::from_secs(STABLE_ELECTION_TIMEOUT.as_secs());
+    let config = Config::new((1..=voter_count).map(NodeId).collect(), AllOn);
     NodeSettings {
         node: N1,
         cluster: CLUSTER_ID,
-        config: Config::new((1..=voter_count).map(NodeId).collect(), AllOn),
+        config: Config { election_timeout: (timeout, timeout), ..config },
         relay: None,
         seed: 1,
         clock: Clock::since_epoch(0),
@@ -93,15 +96,10 @@ fn set_proposal(number: u64, value: &str) -> Proposal {
     proposal(number, Payload::Command { session: LogIndex(2), acknowledged: RequestNumber(0), command })
 }
 
-/// Opens a session, retrying until the node is the leader.
+/// Makes the node the leader, and opens a session.
 async fn open_session(node: &Node) -> ProposeResponse {
-    loop {
-        match node.propose(proposal(1, Payload::Open), TIMEOUT).await {
-            Ok(response) => return response,
-            Err(ProposeError::NotLeader { leader: None }) => tokio::time::sleep(Duration::from_millis(10)).await,
-            Err(other) => panic!("{other}"),
-        }
-    }
+    elect(node).await;
+    node.propose(proposal(1, Payload::Open), TIMEOUT).await.expect("the node is the leader")
 }
 
 #[tokio::test]
@@ -145,16 +143,12 @@ async fn graceful_stop_persists_all_writes() {
     let node = start_node(1, &store, &hook_log);
     open_session(&node).await;
     node.propose(set_proposal(2, "1"), TIMEOUT).await.expect("the node is the leader");
-    tokio::time::timeout(TIMEOUT, node.stop()).await.expect("a lone leader stops at once");
+    tokio::time::timeout(STABLE_ELECTION_TIMEOUT / 2, node.stop()).await.expect("a lone leader awaits no successor");
     assert_eq!(store.image().last_index(), LogIndex(3));
 
     let restarted_node = start_node(1, &store, &HookLog::default());
-    let response = loop {
-        match restarted_node.propose(set_proposal(2, "1"), TIMEOUT).await {
-            Err(ProposeError::NotLeader { .. }) => tokio::time::sleep(Duration::from_millis(10)).await,
-            response => break response.expect("the node is the leader"),
-        }
-    };
+    elect(&restarted_node).await;
+    let response = restarted_node.propose(set_proposal(2, "1"), TIMEOUT).await.expect("the node is the leader");
     assert_eq!((response.index, response.term), (LogIndex(5), Term(2)));
     restarted_node.kill().await;
 }
@@ -170,12 +164,7 @@ async fn full_disk_rejects_sets_but_accepts_deletes() {
     assert_eq!(node.execute(set, None).await, Err(ProposeError::DiskFull));
 
     node.execute(Operation::Delete { key: "x".into() }, None).await.expect("a delete frees space");
-    let compacted = async {
-        while store.image().snapshot.is_none() {
-            tokio::time::sleep(Duration::from_millis(10)).await;
-        }
-    };
-    tokio::time::timeout(TIMEOUT, compacted).await.expect("a snapshot");
+    wait_until("a snapshot is stored", async || store.image().snapshot.is_some()).await;
 }
 
 /// A store that accepts `writes_left` writes. The next write blocks until `resume` is signalled and then fails.
@@ -221,10 +210,8 @@ async fn store_failure_fails_pending_requests_immediately() {
     open_session(&node).await;
     let (first, second, ()) =
         tokio::join!(node.propose(set_proposal(2, "1"), TIMEOUT), node.propose(set_proposal(3, "2"), TIMEOUT), async {
-            // Wait until both proposals are in flight to the store.
-            while node.report().await.is_none_or(|report| report.log.len() < 4) {
-                tokio::time::sleep(Duration::from_millis(1)).await;
-            }
+            let are_in_log = async || node.report().await.is_some_and(|report| report.log.len() >= 4);
+            wait_until("both proposals are in flight to the store", are_in_log).await;
             resume_sender.send(()).unwrap();
         });
     let failure = ProposeError::Storage(StoreError::from(WRITE_ERROR).to_string());

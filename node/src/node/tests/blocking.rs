@@ -66,7 +66,8 @@ impl Gate {
     }
 
     async fn wait_for_blocked(&self, count: usize) {
-        wait_until(async || self.state.lock().unwrap().blocked_calls >= count).await;
+        wait_until(&format!("{count} calls are blocked"), async || self.state.lock().unwrap().blocked_calls >= count)
+            .await;
     }
 }
 
@@ -150,7 +151,7 @@ async fn start_gated_cluster(protocol: ProtocolKind, nodes: u16) -> (TestCluster
 async fn wait_for_next_commit(node: &Handle<GatedCounter>) {
     let before = node.status().await.unwrap().commit_index;
     let barrier = node.connection.replica.execute(crate::runtime::handle::Command::barrier(), None);
-    let committed = wait_until(async || node.status().await.unwrap().commit_index > before);
+    let committed = wait_until("another entry commits", async || node.status().await.unwrap().commit_index > before);
     tokio::select! {
         result = barrier => panic!("a blocked state machine has responded: {result:?}"),
         () = committed => {}
@@ -200,7 +201,10 @@ async fn save_and_restore_do_not_block_runtime() {
     gate.wait_for_blocked(1).await;
     wait_for_next_commit(cluster.node(0)).await;
     gate.open();
-    wait_until(async || cluster.node(0).status().await.unwrap().snapshot_index > LogIndex::ZERO).await;
+    wait_until("the snapshot is stored", async || {
+        cluster.node(0).status().await.unwrap().snapshot_index > LogIndex::ZERO
+    })
+    .await;
     cluster.take(0).unwrap().shutdown().await;
 
     gate.close_for(Call::Restore);
@@ -251,7 +255,8 @@ async fn hung_machine_is_reported_and_blocks_restart() {
     gate.close_for(Call::Apply);
     let stop = async {
         gate.wait_for_blocked(1).await;
-        wait_until(async || node.status().await.unwrap().stall == Some(Stall::StateMachine)).await;
+        wait_until("the stall is reported", async || node.status().await.unwrap().stall == Some(Stall::StateMachine))
+            .await;
         assert!(node.with_timeout(Duration::from_millis(20)).propose(0).await.is_err());
         let (read, ()) = tokio::join!(node.read_stale(GatedCounter::read), cluster.take(0).unwrap().shutdown());
         assert!(matches!(read, Err(Rejection::Stopped(_))), "{read:?}");

@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicU8, AtomicU64};
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use quorumscope_harness::asynchronous::with_timeout;
 
 use crate::testing::TestCluster;
 use crate::{Context, ProtocolKind, SnapshotError, Snapshotter, Stall, StateMachine};
@@ -56,9 +57,8 @@ async fn differing_snapshots_are_reported_and_corrected() {
     for _ in 0..130 {
         cluster.node(0).propose(()).await.unwrap();
     }
-    while !matches!(cluster.node(0).status().await.unwrap().stall, Some(Stall::Diverged { .. })) {
-        tokio::time::sleep(Duration::from_millis(100)).await;
-    }
+    let has_diverged = |status: &crate::Status| matches!(status.stall, Some(Stall::Diverged { .. }));
+    super::wait_for_status(cluster.node(0), "reports the divergence", has_diverged).await;
 
     // Three replicas restart with the same seed, and outvote the fourth.
     seed_increment.store(0, Relaxed);
@@ -66,7 +66,7 @@ async fn differing_snapshots_are_reported_and_corrected() {
         cluster.kill(node).await;
         cluster.restart(node).await.unwrap();
     }
-    let reason = cluster.node(3).stopped().await.to_string();
+    let reason = with_timeout("the node stops", cluster.node(3).stopped()).await.to_string();
     assert!(reason.starts_with("this node has diverged"), "{reason}");
     cluster.kill(3).await;
     cluster.restart(3).await.unwrap();

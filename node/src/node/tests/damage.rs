@@ -7,6 +7,8 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::time::Duration;
 
+use quorumscope_harness::asynchronous::with_timeout;
+
 use super::{Bank, Deposit, cluster_size, deposit, start_bank_cluster, total_balance, under_each_protocol};
 use crate::testing::TestCluster;
 use crate::{LogIndex, Node, NodeError, ProtocolKind};
@@ -97,9 +99,13 @@ impl CrashedCluster {
             let mut names = fs::read_dir(&data).unwrap().map(|file| file.unwrap().file_name().into_string().unwrap());
             names.any(|name| name.starts_with("snapshot-") && !name.ends_with(".tmp"))
         };
-        while !has_snapshot_file() || cluster.node(VICTIM).status().await.unwrap().snapshot_index == LogIndex::ZERO {
-            cluster.node(VICTIM).propose(deposit(1)).await.unwrap();
-        }
+        with_timeout("the victim has a snapshot file", async {
+            while !has_snapshot_file() || cluster.node(VICTIM).status().await.unwrap().snapshot_index == LogIndex::ZERO
+            {
+                cluster.node(VICTIM).propose(deposit(1)).await.unwrap();
+            }
+        })
+        .await;
 
         cluster.kill(LAGGING).await;
         for account in ACCOUNTS {
@@ -132,7 +138,7 @@ impl CrashedCluster {
         let config = cluster.config(VICTIM).clone();
         let mut may_start = expected == ExpectedOutcome::Starts;
         let can_repair = config.cluster.protocol == ProtocolKind::Raft;
-        let mut start = Box::pin(Node::start(config, Bank::default));
+        let mut start = Box::pin(with_timeout("the victim starts or stops", Node::start(config, Bank::default)));
         let started = tokio::select! {
             started = &mut start => started,
             () = tokio::time::sleep(REPAIR_ROUND), if can_repair && !may_start => {
@@ -217,8 +223,7 @@ async fn repair_depends_on_stored_membership() {
         Fault::ZeroedBlock.apply(&mut files, &segment, offset);
         write_files(&cluster, VICTIM, &files);
 
-        let restart = tokio::time::timeout(Duration::from_secs(120), cluster.restart(VICTIM));
-        let started = restart.await.expect("the node starts or stops");
+        let started = with_timeout("the victim starts or stops", cluster.restart(VICTIM)).await;
         if has_peer {
             started.unwrap();
             assert_eq!(cluster.node(VICTIM).read(total_balance).await, Ok(ACCOUNTS.len() as u64));

@@ -8,6 +8,7 @@ use bytes::Bytes;
 use futures_util::future::try_join_all;
 use quorumscope_core::driver::client_of;
 use quorumscope_core::machine::user::{Announcement, Control, Hashes, Scope, encode_command};
+use quorumscope_harness::asynchronous::with_timeout;
 use serde::{Deserialize, Serialize};
 
 use super::{impl_queue_machine, start_confirmed_cluster, under_each_protocol, wait_for_status};
@@ -35,7 +36,7 @@ async fn differing_node_stops_and_recovers(protocol: ProtocolKind) {
     assert_eq!(divergent.read(|queue| queue.0).await, Ok(0));
     // The commands make a snapshot due, which must not replace the log.
     try_join_all((0..110).map(|_| cluster.node(0).propose(50))).await.unwrap();
-    assert_diverged(&divergent.stopped().await);
+    assert_diverged(&with_timeout("the node stops", divergent.stopped()).await);
     divergent.shutdown().await;
     cluster.restart(2).await.unwrap();
     for node in cluster.running() {
@@ -76,7 +77,7 @@ async fn divergence_names_the_undecodable_command() {
     let divergent = cluster.restart_as(2, Flags::default).await.unwrap();
     assert_eq!(divergent.read(|flags| flags.0).await, Ok(0));
     cluster.node(0).propose(50).await.unwrap();
-    let reason = divergent.stopped().await.to_string();
+    let reason = with_timeout("the node stops", divergent.stopped()).await.to_string();
     assert!(reason.contains("could not decode the command in entry"), "{reason}");
 }
 
@@ -102,7 +103,10 @@ async fn without_agreeing_quorum_no_node_serves() {
     let mut cluster = TestCluster::start(Raft, 2, Queue::<1000>::default).await.unwrap();
     let divergent = cluster.restart_as(1, Queue::<10>::default).await.unwrap();
     divergent.propose(50).await.unwrap();
-    let status = wait_for_status(&divergent, |status| matches!(status.stall, Some(Stall::Diverged { .. }))).await;
+    let status = wait_for_status(&divergent, "reports the divergence", |status| {
+        matches!(status.stall, Some(Stall::Diverged { .. }))
+    })
+    .await;
     let Some(Stall::Diverged { index }) = status.stall else { unreachable!() };
     let impatient_node = divergent.with_timeout(Duration::from_millis(200));
     assert_eq!(impatient_node.propose(1).await, Err(Rejection::Diverged { index }.into()));
@@ -121,7 +125,7 @@ async fn observer_with_other_initial_state_stops_and_recovers() {
     std::fs::remove_file(cluster.config(index).node.data.join("initial-state")).unwrap();
     let divergent = cluster.restart_as(index, || Queue::<1000>(7)).await.unwrap();
     cluster.node(0).add_observer(divergent.id()).await.unwrap();
-    assert_diverged(&divergent.stopped().await);
+    assert_diverged(&with_timeout("the node stops", divergent.stopped()).await);
     divergent.kill().await;
     cluster.restart(index).await.unwrap();
     assert_eq!(cluster.node(index).read(|queue| queue.0).await, Ok(1));
@@ -197,7 +201,7 @@ async fn state_in_file_is_applied_once_and_outputs_are_compared() {
     assert_eq!(cluster.node(0).propose(0).await.unwrap().output, 2);
     let divergent =
         cluster.restart_as(0, || FileBackedQueue { path: file.path().into(), output_offset: 1 }).await.unwrap();
-    assert_diverged(&divergent.stopped().await);
+    assert_diverged(&with_timeout("the node stops", divergent.stopped()).await);
 }
 
 #[tokio::test]

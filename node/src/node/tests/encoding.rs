@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::fmt::Debug;
 
+use quorumscope_harness::asynchronous::with_timeout;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::{Value, json};
 
@@ -65,11 +66,14 @@ async fn check_jobs_survive_snapshot<S>(
 {
     let mut cluster = TestCluster::start(protocol, cluster_size(protocol), S::default).await.unwrap();
     let mut jobs = BTreeMap::new();
-    while jobs.len() < 10 || cluster.node(0).status().await.unwrap().snapshot_index == LogIndex::ZERO {
-        let id = jobs.len();
-        assert_eq!(cluster.node(0).propose(sample_job(id)).await.unwrap().output, expected_output(id));
-        jobs.insert(id, expected_output(id));
-    }
+    with_timeout("a snapshot holds the jobs", async {
+        while jobs.len() < 10 || cluster.node(0).status().await.unwrap().snapshot_index == LogIndex::ZERO {
+            let id = jobs.len();
+            assert_eq!(cluster.node(0).propose(sample_job(id)).await.unwrap().output, expected_output(id));
+            jobs.insert(id, expected_output(id));
+        }
+    })
+    .await;
     cluster.restart(0).await.unwrap();
     for node in cluster.running() {
         assert_eq!(node.read(read_jobs).await.unwrap(), jobs);
@@ -153,7 +157,7 @@ async fn unordered_output_stops_byzantine_node_until_replaced() {
 
     let mut cluster = TestCluster::start(ProtocolKind::Pbft, 1, Lister::<false>::default).await.unwrap();
     cluster.node(0).propose(1).await.unwrap_err();
-    let reason = cluster.node(0).stopped().await.to_string();
+    let reason = with_timeout("the node stops", cluster.node(0).stopped()).await.to_string();
     assert!(reason.contains("`.workers`") && reason.contains("`BTreeSet`"), "{reason}");
     let corrected = cluster.restart_as(0, Lister::<true>::default).await.unwrap();
     assert_eq!(corrected.propose(2).await.unwrap().output, sample_job(2));
@@ -234,7 +238,7 @@ async fn upgrade_renames_field_of_many_distinct_records() {
     cluster.node(0).propose(200).await.unwrap();
     cluster.node(0).take_snapshot().await.unwrap();
     let upgraded = cluster.restart_as(0, Queue::default).await.unwrap();
-    wait_for_status(&upgraded, |status| status.version == Some(2)).await;
+    wait_for_status(&upgraded, "runs version 2", |status| status.version == Some(2)).await;
     assert_eq!(upgraded.read(|queue| queue.0[199].title).await, Ok(199));
 }
 

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use prometheus_client::encoding::text;
 use prometheus_client::registry::Registry;
+use quorumscope_harness::asynchronous::{wait_until, with_timeout};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::{cluster_size, impl_queue_machine, start_confirmed_cluster, under_each_protocol, wait_for_status};
@@ -31,10 +32,13 @@ async fn unsaveable_state_serves_until_repaired(protocol: ProtocolKind) {
     cluster.node(0).propose(("name".into(), Some(7))).await.unwrap();
     let mut count = 0;
     for node in cluster.running() {
-        while node.status().await.unwrap().snapshot_error.is_none() {
-            count += 1;
-            cluster.node(0).propose(("count".into(), Some(count))).await.unwrap();
-        }
+        with_timeout("a save fails", async {
+            while node.status().await.unwrap().snapshot_error.is_none() {
+                count += 1;
+                cluster.node(0).propose(("count".into(), Some(count))).await.unwrap();
+            }
+        })
+        .await;
         let status = node.status().await.unwrap();
         assert!(status.snapshot_error.unwrap().contains("duplicate field `name`"));
         assert!(status.snapshot_index == LogIndex::ZERO && status.counters.snapshot_failures > 0);
@@ -45,10 +49,14 @@ async fn unsaveable_state_serves_until_repaired(protocol: ProtocolKind) {
 
     cluster.node(1).propose(("name".into(), None)).await.unwrap();
     for node in cluster.running() {
-        while protocol.is_byzantine() && node.status().await.unwrap().snapshot_index == LogIndex::ZERO {
-            cluster.node(0).propose(("count".into(), Some(count))).await.unwrap();
+        if protocol.is_byzantine() {
+            let propose = async || _ = cluster.node(0).propose(("count".into(), Some(count))).await.unwrap();
+            super::propose_until_snapshot(node, propose).await;
         }
-        wait_for_status(node, |status| status.snapshot_error.is_none() && status.snapshot_index > LogIndex::ZERO).await;
+        wait_for_status(node, "saves its state again", |status| {
+            status.snapshot_error.is_none() && status.snapshot_index > LogIndex::ZERO
+        })
+        .await;
     }
     cluster.restart(1).await.unwrap();
     assert_eq!(cluster.node(1).read(|profile| profile.attributes["count"]).await, Ok(count));
@@ -204,26 +212,27 @@ async fn window_stays_open_for_repair(protocol: ProtocolKind) {
             Err(error) => panic!("{error}"),
         }
     };
-    let reason = propose_until_rejected(|| Change::Refund(0)).await;
+    let reason = with_timeout("a refund is rejected", propose_until_rejected(|| Change::Refund(0))).await;
     assert!(reason.contains("`propose_repair`") && reason.contains("`.refund`"), "{reason}");
     assert!(matches!(cluster.node(0).read(|_| ()).await, Err(Rejection::Snapshot(_))));
     cluster.node(0).propose(Change::StartTimer).await.unwrap();
-    propose_until_rejected(|| Change::Nothing).await;
+    with_timeout("every command is rejected", propose_until_rejected(|| Change::Nothing)).await;
 
-    // The log comes to rest although the timer is due.
-    let mut previous_index = LogIndex::ZERO;
-    loop {
-        let index = cluster.node(0).status().await.unwrap().commit_index;
-        if std::mem::replace(&mut previous_index, index) == index {
-            break;
-        }
+    let commit_index = async || cluster.node(0).status().await.unwrap().commit_index;
+    wait_until("the log comes to rest although the timer is due", async || {
+        let before = commit_index().await;
         tokio::time::sleep(std::time::Duration::from_millis(300)).await;
-    }
+        commit_index().await == before
+    })
+    .await;
 
     cluster.restart(1).await.unwrap();
     cluster.node(1).propose_repair(Change::Refund(5)).await.unwrap();
     for node in cluster.running() {
-        wait_for_status(node, |status| status.snapshot_error.is_none() && status.counters.snapshot_failures > 0).await;
+        wait_for_status(node, "saves its state again", |status| {
+            status.snapshot_error.is_none() && status.counters.snapshot_failures > 0
+        })
+        .await;
     }
     let index = cluster.node(0).propose(Change::Refund(6)).await.unwrap().index;
     // Only the timer appends entries now.

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
+use quorumscope_harness::asynchronous::{wait_until, with_timeout};
 use serde::{Deserialize, Serialize};
 
 use super::{Bank, Deposit, cluster_size, deposit, start_bank_cluster, total_balance, under_each_protocol};
@@ -53,8 +54,7 @@ async fn panic_stops_node_and_loses_nothing(protocol: ProtocolKind) {
     };
     let crate::StopReason::StateMachine(message) = &reason else { panic!("{reason}") };
     assert!(message.contains("panicked while applying entry") && message.contains("an unlucky step"), "{message}");
-    // The subscription ends too.
-    while updates.next().await.is_some() {}
+    wait_until("the subscription ends", async || updates.next().await.is_none()).await;
     assert_eq!(node.read_stale(|counter| counter.count).await, Err(Rejection::Stopped(reason.clone())));
     assert_eq!(node.propose(1).await, Err(Rejection::Stopped(reason).into()));
 
@@ -107,7 +107,7 @@ async fn old_version_stops_at_new_command_and_continues_after_upgrade() {
     cluster.kill(2).await;
     cluster.node(0).propose(CommandV2::Double).await.unwrap();
     let old_node = Node::start(cluster.config(2).clone(), Register::<1>::default).await.unwrap();
-    let reason = old_node.stopped().await.to_string();
+    let reason = with_timeout("the node stops", old_node.stopped()).await.to_string();
     assert!(reason.starts_with("this version of Register cannot decode the command in entry"), "{reason}");
     old_node.shutdown().await;
     cluster.restart(2).await.unwrap();
@@ -178,7 +178,7 @@ async fn panic_in_hook_is_reported() {
     let mut cluster = TestCluster::start(ProtocolKind::Raft, 1, Bank::default).await.unwrap();
     cluster.kill(0).await;
     let node = Node::start_with_hooks(cluster.config(0).clone(), Bank::default, PanickingHooks).await.unwrap();
-    assert!(node.stopped().await.to_string().contains("panicked"));
+    assert!(with_timeout("the node stops", node.stopped()).await.to_string().contains("panicked"));
 }
 
 #[tokio::test]
@@ -207,9 +207,8 @@ async fn unreadable_snapshot_fails_start() {
     }
 
     let mut cluster = TestCluster::start(ProtocolKind::Raft, 1, self::Register::<1>::default).await.unwrap();
-    while cluster.node(0).status().await.unwrap().snapshot_index.0 == 0 {
-        cluster.node(0).propose(CommandV1::Set(9)).await.unwrap();
-    }
+    let node = cluster.node(0);
+    super::propose_until_snapshot(node, async || _ = node.propose(CommandV1::Set(9)).await.unwrap()).await;
     cluster.take(0).unwrap().shutdown().await;
     let error = Node::start(cluster.config(0).clone(), Register::default).await.unwrap_err().to_string();
     assert!(error.starts_with("the snapshot cannot be restored: invalid type: integer"), "{error}");

@@ -3,13 +3,11 @@
 use std::net::TcpListener;
 use std::time::Duration;
 
-use quorumscope_harness::asynchronous::wait_until;
+use quorumscope_harness::asynchronous::{TIMEOUT, wait_until};
 
 use super::{Bank, cluster_size, deposit};
 use crate::runtime::hooks::NoHooks;
 use crate::{Authority, Config, Credentials, Member, Node, NodeId, ProtocolKind, Rejection, RequestError};
-
-const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// One node's credentials as PEM text.
 struct PemCredentials {
@@ -97,14 +95,19 @@ async fn check_growth_and_restart(protocol: ProtocolKind) {
     let index = deployment.add_member(Member::joining);
     let joined_node = deployment.start_node(index).await;
     let authority = Authority::from_pem(&deployment.authority_pem).unwrap();
-    for node in nodes.iter().cycle() {
-        match node.change_voters(&[joined_node.id()], &[], Some(authority.key())).await {
-            Ok(()) => break,
-            Err(RequestError::Rejected(Rejection::NotLeader(_))) => {}
+    let mut voters = nodes.iter().cycle();
+    wait_until("a voter accepts the change", async || {
+        match voters.next().unwrap().change_voters(&[joined_node.id()], &[], Some(authority.key())).await {
+            Ok(()) => true,
+            Err(RequestError::Rejected(Rejection::NotLeader(_))) => false,
             Err(error) => panic!("{protocol}: {error}"),
         }
-    }
-    wait_until(async || joined_node.status().await.unwrap().voters.contains(&joined_node.id())).await;
+    })
+    .await;
+    wait_until("the new node is a voter", async || {
+        joined_node.status().await.unwrap().voters.contains(&joined_node.id())
+    })
+    .await;
 
     joined_node.kill().await;
     let _restarted = deployment.start_node(index).await;
@@ -128,11 +131,14 @@ async fn only_initial_observer_may_list_itself_as_one() {
         let voter = deployment.start_node(0).await;
         let observer = deployment.start_node(index).await;
         let applied = voter.propose(deposit(5)).await.unwrap();
-        wait_until(async || observer.status().await.unwrap().applied_index >= applied.index).await;
+        wait_until("the observer has applied the command", async || {
+            observer.status().await.unwrap().applied_index >= applied.index
+        })
+        .await;
 
         let index = deployment.add_member(Member::observer);
         let late_observer = deployment.start_node(index).await;
-        wait_until(async || {
+        wait_until("the late observer is rejected", async || {
             let rejected = late_observer.status().await.unwrap().rejected_peers;
             rejected.iter().any(|(_, reason)| reason.contains("list a later node as joining"))
         })

@@ -2,10 +2,11 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use futures_util::future::join_all;
+use quorumscope_harness::asynchronous::wait_until;
 
 use super::{Bank, another_node, deposit, start_bank_cluster, total_balance, wait_for_status};
 use crate::ProtocolKind::{Paxos, Pbft, Raft};
@@ -25,12 +26,12 @@ async fn removed_node_reports_that_it_is_not_a_member() {
 
         // Without a leader, the replica itself soon reports the lack of a quorum.
         let node = cluster.node(removed);
-        let start = Instant::now();
-        while !protocol.is_byzantine() && node.connection.observe().await.unwrap().stall != Some(Stall::NoQuorum) {
-            assert!(start.elapsed() < Duration::from_secs(120), "{protocol}");
-            tokio::time::sleep(Duration::from_millis(50)).await;
+        if !protocol.is_byzantine() {
+            let lacks_quorum = async || node.connection.observe().await.unwrap().stall == Some(Stall::NoQuorum);
+            wait_until(&format!("the removed {protocol} node lacks a quorum"), lacks_quorum).await;
         }
-        wait_for_status(node, |status| status.stall == Some(Stall::NotAMember)).await;
+        wait_for_status(node, "reports that it is not a member", |status| status.stall == Some(Stall::NotAMember))
+            .await;
     }))
     .await;
 }
@@ -47,7 +48,10 @@ async fn replaced_node_leaves_rejected_peers() {
     cluster.kill(new).await;
     cluster.restart(1).await.unwrap();
     let survivor = cluster.node(0);
-    wait_for_status(survivor, |status| status.rejected_peers.iter().any(|(peer, _)| *peer == old_id)).await;
+    wait_for_status(survivor, "rejects the old ID", |status| {
+        status.rejected_peers.iter().any(|(peer, _)| *peer == old_id)
+    })
+    .await;
 
     survivor.change_voters(&[cluster.node(1).id()], &[old_id], None).await.unwrap();
     assert_eq!(survivor.status().await.unwrap().rejected_peers, []);

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use quorumscope_harness::asynchronous::TIMEOUT;
+use quorumscope_harness::asynchronous::with_timeout;
 
 use super::{Bank, cluster_size, deposit, start_bank_cluster, total_balance, under_each_protocol, wait_for_status};
 use crate::{Node, NodeError, ProtocolKind, StopReason};
@@ -17,7 +17,7 @@ async fn formatted_voter_stops_and_is_replaced(protocol: ProtocolKind) {
     let mut cluster = start_bank_cluster(protocol).await;
     let nodes = 0..usize::from(cluster_size(protocol));
     for node in cluster.running() {
-        wait_for_status(node, |status| status.peers.iter().all(|peer| peer.is_connected)).await;
+        wait_for_status(node, "is connected", |status| status.peers.iter().all(|peer| peer.is_connected)).await;
     }
     cluster.kill(LAGGING).await;
     cluster.node(FORMATTED).propose(deposit(7)).await.unwrap();
@@ -31,7 +31,7 @@ async fn formatted_voter_stops_and_is_replaced(protocol: ProtocolKind) {
     for node in nodes.filter(|node| *node != ABSENT) {
         cluster.restart(node).await.unwrap();
     }
-    let reason = tokio::time::timeout(TIMEOUT, cluster.node(FORMATTED).stopped()).await.expect("the node stops");
+    let reason = with_timeout("the node stops", cluster.node(FORMATTED).stopped()).await;
     assert!(matches!(reason, StopReason::DataLoss(_)), "{reason}");
     assert!(reason.to_string().contains("formatted again; replace n1 with a node under a new ID"), "{reason}");
     cluster.kill(FORMATTED).await;

@@ -6,12 +6,14 @@ use std::time::Duration;
 use prometheus_client::encoding::text;
 use prometheus_client::registry::Registry;
 use quorumscope_core::membership::MembershipChange;
+use quorumscope_harness::asynchronous::{wait_until, with_timeout};
 use tracing::instrument::WithSubscriber as _;
 use tracing::span::{Attributes, Id};
 use tracing_subscriber::layer::{Context, Layer, SubscriberExt as _};
 
 use super::{
-    Bank, another_node, cluster_size, deposit, start_bank_cluster, total_balance, under_each_protocol, wait_for_status,
+    Bank, another_node, cluster_size, deposit, start_bank_cluster, start_stable_cluster, total_balance,
+    under_each_protocol, wait_for_status,
 };
 use crate::ProtocolKind::{Paxos, Raft};
 use crate::storage::disk::DiskFaults;
@@ -46,8 +48,8 @@ async fn ready_only_after_catching_up(protocol: ProtocolKind) {
     // Any other node may have become the leader meanwhile.
     let other_node = another_node(leader);
     tokio::select! {
-        _ = wait_for_status(cluster.node(leader), shows_progress) => {}
-        _ = wait_for_status(cluster.node(other_node), shows_progress) => {}
+        _ = wait_for_status(cluster.node(leader), "shows its peers' progress", shows_progress) => {}
+        _ = wait_for_status(cluster.node(other_node), "shows its peers' progress", shows_progress) => {}
     }
 
     // The node is not ready while it is alone.
@@ -89,7 +91,8 @@ async fn follower_changes_voters(protocol: ProtocolKind) {
     follower.change_voters(&[], &[follower.id()], authority).await.unwrap();
 
     let applied = new_node.propose(deposit(1)).await.unwrap();
-    let status = wait_for_status(new_node, |status| !status.voters.contains(&follower.id())).await;
+    let status =
+        wait_for_status(new_node, "knows of the removal", |status| !status.voters.contains(&follower.id())).await;
     assert_eq!(status.voters.len(), usize::from(cluster_size(protocol)));
     for (epoch, term) in [(status.epoch, status.term), (applied.epoch, applied.term)] {
         assert!(term.0 < 100_000, "{term}");
@@ -142,7 +145,7 @@ async fn follower_adds_and_removes_observer() {
             assert!(matches!(result, Err(RequestError::Rejected(Rejection::Membership(_)))), "{result:?}");
         }
         follower.remove_observer(observer.id()).await.unwrap();
-        wait_for_status(follower, |status| status.observers.is_empty()).await;
+        wait_for_status(follower, "lists no observer", |status| status.observers.is_empty()).await;
     }
 }
 
@@ -165,8 +168,8 @@ async fn removed_voter_may_stop_at_once() {
 #[ignore = "waits for timeouts or restarts"]
 async fn next_change_is_accepted_after_change_of_non_voters() {
     for protocol in [Raft, Paxos] {
-        let cluster = start_bank_cluster(protocol).await;
-        let leader = cluster.node(cluster.leader().await.unwrap());
+        let cluster = start_stable_cluster(protocol).await;
+        let leader = cluster.node(0);
         leader.propose(deposit(1)).await.unwrap();
         // With fast disks, Paxos often fills its window between two polls.
         for node in cluster.running() {
@@ -219,13 +222,13 @@ async fn leader_rejects_administration_by_non_voters() {
 #[tokio::test]
 #[ignore = "waits for timeouts or restarts"]
 async fn removed_node_learns_outcome_without_leader() {
-    let cluster = start_bank_cluster(Raft).await;
-    let leader = cluster.leader().await.unwrap();
-    let removed = cluster.node(another_node(leader));
-    let leader = cluster.node(leader);
+    let cluster = start_stable_cluster(Raft).await;
+    let [leader, removed] = [0, 1].map(|node| cluster.node(node));
     let removed_ids = [removed.id()];
     let cut_off_after_removal = async {
-        while leader.status().await.unwrap().voters.contains(&removed.id()) {}
+        // A pause between the polls would let the leader report the outcome before the cut.
+        let removal = async { while leader.status().await.unwrap().voters.contains(&removed.id()) {} };
+        with_timeout("the leader has removed the node", removal).await;
         leader.connection.peers.upgrade().unwrap().set_cut(&removed_ids);
     };
     let (result, ()) = tokio::join!(removed.change_voters(&[], &removed_ids, None), cut_off_after_removal);
@@ -235,10 +238,8 @@ async fn removed_node_learns_outcome_without_leader() {
 #[tokio::test]
 #[ignore = "waits for timeouts or restarts"]
 async fn follower_transfers_leadership_under_load() {
-    let cluster = start_bank_cluster(Raft).await;
-    let leader = cluster.leader().await.unwrap();
-    let follower = cluster.node((leader + 1) % 3);
-    let target = cluster.node((leader + 2) % 3);
+    let cluster = start_stable_cluster(Raft).await;
+    let [follower, target] = [1, 2].map(|node| cluster.node(node));
     let load = async {
         for balance in 1..=u64::MAX {
             assert_eq!(follower.propose(deposit(1)).await.unwrap().output, balance);
@@ -285,9 +286,8 @@ async fn metrics_follow_node_until_it_stops() {
     assert!(page.contains("le=\"+Inf\"") && page.contains("consensus_snapshots_total{app=\"bank\"} 0\n"), "{page}");
     cluster.node(0).propose(deposit(1)).await.unwrap();
     cluster.node(0).take_snapshot().await.unwrap();
-    while scrape().contains("consensus_snapshots_total{app=\"bank\"} 0\n") {
-        tokio::time::sleep(SHORT_TIMEOUT).await;
-    }
+    let counts_snapshot = async || !scrape().contains("consensus_snapshots_total{app=\"bank\"} 0\n");
+    wait_until("the metrics count the snapshot", counts_snapshot).await;
 
     cluster.kill(0).await;
     assert_eq!(scrape(), "# EOF\n");

@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
-use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use futures_util::future::join_all;
@@ -16,6 +15,7 @@ use quorumscope_core::protocol::Operand;
 use quorumscope_core::protocols::pbft;
 use quorumscope_core::record::{AnyHard, AnyMessage, Body, Command, Endpoint, Record};
 use quorumscope_core::wire::{self, Capability, ErrorCode, Frame, Hello, Problem};
+use quorumscope_harness::asynchronous::{wait_until, with_timeout};
 use quorumscope_relay::{LIVE_PATH, PEER_PATH, RoomSettings, Settings, Tokens};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -33,8 +33,6 @@ const TOKEN: &str = "a token of the tests";
 
 /// Occurs in every command, output, state and panic message.
 const SECRET: &str = "classified";
-
-const WAIT_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Keeps the last note. It has labels only if `IS_LABELLED`.
 #[derive(Default, Serialize, Deserialize)]
@@ -99,7 +97,8 @@ impl TappedRelay {
         cluster.kill(index).await;
         let first_frame = self.frames.lock().unwrap().len();
         cluster.restart(index).await.unwrap();
-        self.wait_for(first_frame, |record| record.node == Some(id) && matches!(record.body, Body::NodeState(_))).await;
+        let is_state = |record: &Record| record.node == Some(id) && matches!(record.body, Body::NodeState(_));
+        self.wait_for("the node reports its state", first_frame, is_state).await;
     }
 
     async fn start_cluster<S: StateMachine + Default>(
@@ -127,17 +126,12 @@ impl TappedRelay {
         records
     }
 
-    async fn wait_for(&self, mut first_frame: usize, is_wanted: impl Fn(&Record) -> bool) {
-        let start = Instant::now();
-        loop {
+    async fn wait_for(&self, description: &str, mut first_frame: usize, is_wanted: impl Fn(&Record) -> bool) {
+        wait_until(description, async || {
             let frame_count = self.frames.lock().unwrap().len();
-            if self.records_from(first_frame).iter().any(&is_wanted) {
-                return;
-            }
-            first_frame = frame_count;
-            assert!(start.elapsed() < WAIT_TIMEOUT, "the record has not arrived");
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
+            self.records_from(std::mem::replace(&mut first_frame, frame_count)).iter().any(&is_wanted)
+        })
+        .await;
     }
 }
 
@@ -191,7 +185,7 @@ impl Connection {
                 }
             }
         };
-        tokio::time::timeout(WAIT_TIMEOUT, search).await.expect("the frame arrives")
+        with_timeout("the frame arrives", search).await
     }
 
     async fn execute(&mut self, command: Command) -> Option<Problem> {
@@ -349,7 +343,7 @@ async fn audit_full_life(protocol: ProtocolKind) -> Audit {
     let survivor = cluster.running().next().unwrap();
     survivor.propose(SECRET.into()).await.unwrap();
     tokio::select! {
-        () = relay.wait_for(0, |record| matches!(record.body, Body::Halted { .. })) => {}
+        () = relay.wait_for("a node halts", 0, |record| matches!(record.body, Body::Halted { .. })) => {}
         () = async {
             survivor.propose(format!("{SECRET} panic")).await.unwrap_err();
             std::future::pending().await
@@ -387,7 +381,7 @@ async fn votes_name_labelled_batches_in_every_protocol() {
         let index = cluster.node(1).propose(SECRET.into()).await.unwrap().index;
         for id in cluster.running().map(|node| Some(node.id())) {
             let has_applied = |body: &Body| matches!(body, Body::AppliedThrough { through, .. } if *through >= index);
-            relay.wait_for(0, |record| record.node == id && has_applied(&record.body)).await;
+            relay.wait_for("the command is applied", 0, |record| record.node == id && has_applied(&record.body)).await;
         }
         drop(cluster);
         let label = format!("10 bytes, {}", "€".repeat(39));
@@ -437,10 +431,11 @@ async fn page_cuts_links_only_if_all_nodes_allow_it() {
     // The cut outlasts a restart, but not the relay.
     let leader = cluster.leader().await.unwrap();
     assert_eq!(controller.execute(Command::Partition(vec![vec![cluster.node(leader).id()]])).await, None);
-    wait_for_status(cluster.node(leader), |status| status.role != Role::Leader).await;
+    wait_for_status(cluster.node(leader), "steps down", |status| status.role != Role::Leader).await;
     relay.connect(&mut cluster, leader, true).await;
     cluster.node((leader + 1) % 3).propose(SECRET.into()).await.unwrap();
-    wait_for_status(cluster.node(leader), |status| status.peers.iter().all(|peer| !peer.is_connected)).await;
+    wait_for_status(cluster.node(leader), "is cut off", |status| status.peers.iter().all(|peer| !peer.is_connected))
+        .await;
     drop(relay);
     assert_eq!(cluster.node(leader).read(|notes| notes.0.clone()).await.unwrap(), SECRET);
 }
@@ -461,7 +456,7 @@ async fn play_relay(allow_faults: bool) -> (TestCluster<Notes<true>>, Connection
 }
 
 async fn accept_node(listener: &TcpListener) -> Connection {
-    let stream = MaybeTlsStream::Plain(listener.accept().await.unwrap().0);
+    let stream = MaybeTlsStream::Plain(with_timeout("the node connects", listener.accept()).await.unwrap().0);
     let mut node = Connection(accept_async(stream).await.unwrap());
     node.send(&Frame::Welcome(wire::Role::Node(NodeId(1)))).await;
     let description = node.find(|frame| matches!(frame, Frame::Cluster(_)).then_some(frame)).await;
@@ -480,7 +475,7 @@ async fn read_only_node_ignores_cuts() {
     node.send(&cut_first_node()).await;
     node.send(&Frame::Resync { round: 1 }).await;
     node.find(|frame| if let Frame::Records(batch) = frame { batch.round } else { None }).await;
-    cluster.node(0).with_timeout(Duration::from_secs(20)).propose(SECRET.into()).await.unwrap();
+    cluster.node(0).propose(SECRET.into()).await.unwrap();
 }
 
 /// The relay reads nothing, and asks for the node's state until the queue overflows. Commands would take longer.
@@ -502,7 +497,7 @@ async fn stalled_relay_gets_a_gap_and_blocks_no_command() {
         }
         // The cut shows that the node has handled all earlier frames.
         node.try_send(&cut_first_node()).await?;
-        wait_for_status(cluster.node(0), |status| !status.peers[0].is_connected).await;
+        wait_for_status(cluster.node(0), "is cut off", |status| !status.peers[0].is_connected).await;
         node.try_send(&Frame::Links { cut: Vec::new() }).await?;
         let index = cluster.node(0).propose(SECRET.into()).await.unwrap().index;
 
@@ -556,8 +551,9 @@ async fn label_needs_a_relay_and_never_rejects_a_command() {
     cluster.node(0).propose(largest()).await.unwrap();
     assert_eq!(LABEL_CALLS.load(Relaxed), 0);
 
-    // Nothing listens on this port.
-    cluster.config_mut(0).relay = Some(Relay::new("ws://127.0.0.1:1/peer", TOKEN));
+    // This relay never responds.
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    cluster.config_mut(0).relay = Some(Relay::new(format!("ws://{}", listener.local_addr().unwrap()), TOKEN));
     cluster.restart(0).await.unwrap();
     cluster.node(0).propose(largest()).await.unwrap();
     assert_eq!(LABEL_CALLS.load(Relaxed), 1);
@@ -580,7 +576,8 @@ async fn wrong_token_appears_in_status() {
     cluster.config_mut(0).relay =
         Some(Relay::new(format!("ws://{}{PEER_PATH}", relay.relay), "another token, also long"));
     cluster.restart(0).await.unwrap();
-    let status = wait_for_status(cluster.node(0), |status| status.relay_error.is_some()).await;
+    let status =
+        wait_for_status(cluster.node(0), "reports the relay's error", |status| status.relay_error.is_some()).await;
     assert!(status.relay_error.unwrap().contains("token"));
 
     relay.connect(&mut cluster, 0, false).await;

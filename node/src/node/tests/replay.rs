@@ -96,7 +96,10 @@ async fn replay_begins_at_the_snapshot_and_compares_outputs() {
 async fn diverged_node_keeps_the_command_through_a_shutdown() {
     let mut cluster = TestCluster::start(ProtocolKind::Raft, 3, Worker::<false>::default).await.unwrap();
     let index = cluster.node(0).propose(Job::StoreTime).await.unwrap().index;
-    wait_for_status(cluster.node(0), |status| matches!(status.stall, Some(Stall::Diverged { .. }))).await;
+    wait_for_status(cluster.node(0), "reports the divergence", |status| {
+        matches!(status.stall, Some(Stall::Diverged { .. }))
+    })
+    .await;
     cluster.take(0).unwrap().shutdown().await;
 
     let report = Node::replay(cluster.config(0), Worker::<false>::default).unwrap();

@@ -9,7 +9,7 @@ use std::time::Duration;
 use futures_util::FutureExt as _;
 use futures_util::future::join_all;
 use quorumscope_core::driver::{STALL_TIMEOUT, Stall};
-use quorumscope_harness::asynchronous::TIMEOUT;
+use quorumscope_harness::asynchronous::{eventually, with_timeout};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpListener, TcpStream};
@@ -79,8 +79,11 @@ async fn start_three_nodes(protocol: ProtocolKind, voters: u16) -> (Deployment, 
     }
 
     nodes[0].propose(deposit(0)).await.unwrap();
-    let statuses = join_all(nodes.iter().map(|node| node.status())).await;
-    let leader = statuses.iter().position(|status| status.as_ref().unwrap().role == Role::Leader).unwrap();
+    let leader = eventually("a node leads", async || {
+        let statuses = join_all(nodes.iter().map(|node| node.status())).await;
+        statuses.iter().position(|status| status.as_ref().unwrap().role == Role::Leader)
+    })
+    .await;
     (deployment, nodes, leader)
 }
 
@@ -168,6 +171,6 @@ async fn repair_ends_despite_dropped_connections() {
             std::fs::remove_file(entry.path()).unwrap();
         }
     }
-    let victim = tokio::time::timeout(TIMEOUT, deployment.start_node(2)).await.expect("a peer repairs the store");
+    let victim = with_timeout("a peer repairs the store", deployment.start_node(2)).await;
     assert_eq!(victim.read(total_balance).await, Ok(ACCOUNTS));
 }

@@ -5,12 +5,13 @@ mod queue;
 mod recipes;
 mod rehearsal;
 
+use quorumscope_harness::asynchronous::{eventually, with_timeout};
 use serde::{Deserialize, Serialize};
 
-use super::{impl_queue_machine, start_confirmed_cluster, wait_for_status};
+use super::{impl_queue_machine, propose_until_snapshot, start_confirmed_cluster, wait_for_status};
 use crate::ProtocolKind::{Pbft, Raft};
 use crate::testing::TestCluster;
-use crate::{Context, Fingerprint, LogIndex, NodeId, Previous, SnapshotError, Snapshotter, StateMachine};
+use crate::{Context, Fingerprint, NodeId, Previous, SnapshotError, Snapshotter, StateMachine};
 use crate::{Update, WallTime};
 use queue::{Command, Queue, v1};
 
@@ -75,18 +76,17 @@ async fn byzantine_snapshot_format_changes_only_with_version() {
         upgraded_nodes.push(cluster.restart_as(index, Versioned::<2, 2>::default).await.unwrap());
     }
     let mut count = 0;
-    while cluster.node(1).status().await.unwrap().snapshot_index == LogIndex::ZERO {
-        count = upgraded_nodes[0].propose(()).await.unwrap().output;
-    }
+    propose_until_snapshot(cluster.node(1), async || count = upgraded_nodes[0].propose(()).await.unwrap().output).await;
     cluster.take(1).unwrap().shutdown().await;
     assert_eq!(cluster.restart_as(1, Versioned::<2, 1>::default).await.unwrap_err().to_string(), error);
 
     for index in [1, 0] {
         upgraded_nodes.push(cluster.restart_as(index, Versioned::<2, 2>::default).await.unwrap());
     }
-    wait_for_status(&upgraded_nodes[0], |status| status.version == Some(2)).await;
+    wait_for_status(&upgraded_nodes[0], "runs version 2", |status| status.version == Some(2)).await;
     let upgrade_index = upgraded_nodes[0].connection.verification.borrow().agreement.last_upgrade_index();
-    wait_for_status(&upgraded_nodes[0], |status| status.snapshot_index >= upgrade_index).await;
+    wait_for_status(&upgraded_nodes[0], "has a snapshot of version 2", |status| status.snapshot_index >= upgrade_index)
+        .await;
     upgraded_nodes.remove(0).shutdown().await;
     let third_release = cluster.restart_as(3, Versioned::<2, 3>::default).await.unwrap();
     assert_eq!(third_release.read(|state| state.0).await, Ok(count));
@@ -114,7 +114,7 @@ async fn restore_keeps_version_and_forgets_voters() {
         old_cluster.node(0).backup(&old_backup).await.unwrap();
 
         let upgraded = TestCluster::restore(protocol, 1, Versioned::<2, 2>::default, &old_backup).await.unwrap();
-        wait_for_status(upgraded.node(0), |status| status.version == Some(2)).await;
+        wait_for_status(upgraded.node(0), "runs version 2", |status| status.version == Some(2)).await;
         assert_eq!(upgraded.node(0).propose(()).await.unwrap().output, 2);
         upgraded.node(0).backup(&new_backup).await.unwrap();
         let rollback_error =
@@ -172,10 +172,10 @@ async fn new_member_replays_old_rules_until_old_voter_leaves() {
         let upgraded = cluster.restart_as(index, Queue::default).await.unwrap();
         cluster.change_voters(&[index], &[]).await.unwrap();
         upgraded.wait_until_ready().await.unwrap();
-        wait_for_status(&upgraded, |status| status.upgrade_waits_for == [NodeId(1)]).await;
+        wait_for_status(&upgraded, "waits only for n1", |status| status.upgrade_waits_for == [NodeId(1)]).await;
         let authority = Some(cluster.authority().key());
         upgraded.change_voters(&[], &[NodeId(1)], authority).await.unwrap();
-        wait_for_status(&upgraded, |status| status.version == Some(2)).await;
+        wait_for_status(&upgraded, "runs version 2", |status| status.version == Some(2)).await;
         assert_eq!(upgraded.read(|queue| queue.jobs.len()).await, Ok(1), "{protocol}");
     }
 }
@@ -196,7 +196,7 @@ async fn addition_without_new_version_stops_old_voter_until_upgraded() {
 
     let second_upgraded = cluster.restart_as(1, Unversioned::default).await.unwrap();
     second_upgraded.propose(Command::Cancel("a".into())).await.unwrap();
-    let reason = cluster.node(0).stopped().await.to_string();
+    let reason = with_timeout("the node stops", cluster.node(0).stopped()).await.to_string();
     assert!(reason.contains("unknown variant `Cancel`"), "{reason}");
     let last_upgraded = cluster.restart_as(0, Unversioned::default).await.unwrap();
     assert_eq!(last_upgraded.read(|state| state.0.jobs.concat()).await.unwrap(), "b");
@@ -254,11 +254,11 @@ async fn expiry_reports_its_outputs_and_version() {
     let cluster = TestCluster::start(Raft, 1, Lease::default).await.unwrap();
     let ((), mut updates) = cluster.node(0).subscribe(|_| ()).await.unwrap();
     cluster.node(0).propose("ann".into()).await.unwrap();
-    loop {
-        if let Ok(Update::Expired(expiry)) = updates.next().await.unwrap() {
-            return assert_eq!((expiry.outputs, expiry.context.version), (vec![Some("ann".into())], 7));
-        }
-    }
+    let expiry = eventually("the lease expires", async || {
+        if let Ok(Update::Expired(expiry)) = updates.next().await.unwrap() { Some(expiry) } else { None }
+    })
+    .await;
+    assert_eq!((expiry.outputs, expiry.context.version), (vec![Some("ann".into())], 7));
 }
 
 /// The release has not raised its version, and the three old voters skip the command.

@@ -143,7 +143,7 @@ impl Fixture {
     }
 
     async fn wait_for_leader(&self, id: GroupId) -> usize {
-        eventually(async || {
+        eventually("a node leads the group", async || {
             for node in self.nodes.keys() {
                 if self.read_replica(*node, id, |replica| replica.protocol().role()).await == Role::Leader {
                     return Some(*node);
@@ -156,7 +156,10 @@ impl Fixture {
 
     /// Retries a command on node 0 until it is applied. A leader change may cause it to be applied twice.
     async fn write(&self, id: GroupId, byte: u8) {
-        eventually(async || self.nodes[&0].handles[&id].submit(Command::new(vec![byte].into())).await.ok()).await;
+        eventually("a write is applied", async || {
+            self.nodes[&0].handles[&id].submit(Command::new(vec![byte].into())).await.ok()
+        })
+        .await;
     }
 
     async fn byte_log(&self, node: usize, id: GroupId) -> ByteLog {
@@ -164,7 +167,7 @@ impl Fixture {
     }
 
     async fn wait_for_bytes(&self, node: usize, id: GroupId, bytes: &[u8]) {
-        eventually(async || {
+        eventually(&format!("node {node} has applied {bytes:?}"), async || {
             let mut byte_log = self.byte_log(node, id).await.bytes;
             byte_log.dedup();
             if byte_log == bytes { Some(()) } else { None }
@@ -173,7 +176,7 @@ impl Fixture {
     }
 
     async fn wait_for_compaction(&self, node: usize, id: GroupId) {
-        eventually(async || {
+        eventually(&format!("node {node} compacts its log"), async || {
             let base = self.read_replica(node, id, |replica| replica.protocol().log().base().index).await;
             if base > LogIndex(1) { Some(()) } else { None }
         })
@@ -243,7 +246,7 @@ async fn follower_acknowledges_only_durable_entries() {
     let handle = fixture.nodes[&leader].handles[&slow_group].clone();
     tokio::spawn(async move { handle.submit(Command::new(vec![2].into())).await });
     let follower_handle = &fixture.nodes[&follower].handles[&slow_group];
-    eventually(async || {
+    eventually("a write waits for the follower's disk", async || {
         follower_handle.observe().await.filter(|observation| observation.disk_wait > Duration::from_millis(50))
     })
     .await;

@@ -15,6 +15,7 @@ use quorumscope_core::types::{ClientId, NodeId, RequestNumber, Time};
 use quorumscope_harness::TIMEOUT;
 use quorumscope_harness::cluster::{Cluster, ClusterPlan};
 use quorumscope_harness::command::binary;
+use quorumscope_harness::process::run;
 use quorumscope_lab::check::linearizable::{self, History, Verdict};
 use quorumscope_server::api::client::{Client, Condition, FailureKind};
 use quorumscope_server::config::ClientConfig;
@@ -113,13 +114,13 @@ async fn operations_stay_linearizable_under_attack() {
 #[ignore = "starts the executable"]
 async fn kv_names_replica_that_forges() {
     let (cluster, proxy) = launch_with_proxy("pbft", &[Attack::SignAlone]).await;
-    let output = cluster.cli_command("kv get balance --timeout 60s").output().unwrap();
+    let output = run(&mut cluster.cli_command("kv get balance --timeout 60s"));
     assert_eq!(output.stdout, b"100\n");
     let warnings = String::from_utf8(output.stderr).unwrap();
     assert!(warnings.contains(&format!("warning: n1 ({})", proxy.url)), "{warnings}");
 
     let proxy_only_output =
-        cluster.cli_command(&format!("kv set balance 0 --timeout 1s --endpoint {}", proxy.url)).output().unwrap();
+        run(&mut cluster.cli_command(&format!("kv set balance 0 --timeout 1s --endpoint {}", proxy.url)));
     assert_eq!((proxy_only_output.status.code(), proxy_only_output.stdout), (Some(3), Vec::new()));
 }
 

@@ -97,7 +97,7 @@ impl Fixture {
     }
 
     async fn wait_for(&self, condition: fn(&mut LocalNode<'_>) -> bool) {
-        wait_until(async || self.on_event_loop(condition).await).await;
+        wait_until("the node's state meets the condition", async || self.on_event_loop(condition).await).await;
     }
 
     async fn commit(&self, group: GroupId, command: Bytes) {

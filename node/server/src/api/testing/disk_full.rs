@@ -16,7 +16,7 @@ impl<D: TestDaemon> Nodes<D> {
     /// Retries a request on each node in turn until one returns the given status and error code. Returns that node.
     pub async fn retry_until_response(&self, line: &str, body: &str, expected: (u16, &str)) -> usize {
         let mut nodes = (0..self.configs.len()).cycle();
-        eventually(async || {
+        eventually(&format!("`{line}` returns {expected:?}"), async || {
             let node = nodes.next()?;
             (self.request(node, line, body).await.problem() == expected).then_some(node)
         })
@@ -25,7 +25,10 @@ impl<D: TestDaemon> Nodes<D> {
 
     /// Waits until the response of `node` to `line` contains `text`.
     pub async fn wait_for_text(&self, node: usize, line: &str, text: &str) {
-        wait_until(async || self.request(node, line, "").await.text.contains(text)).await;
+        wait_until(&format!("the response to `{line}` contains {text:?}"), async || {
+            self.request(node, line, "").await.text.contains(text)
+        })
+        .await;
     }
 
     /// Waits for a node that leads the group storing the `/kv` keys.
@@ -33,7 +36,7 @@ impl<D: TestDaemon> Nodes<D> {
         let is_leader_metric =
             |line: &str| line.ends_with(r#"role="leader"} 1"#) && !line.contains("global") && !line.contains("local");
         let mut nodes = (0..self.configs.len()).cycle();
-        eventually(async || {
+        eventually("a node leads", async || {
             let node = nodes.next()?;
             self.request(node, "GET /metrics", "").await.text.lines().any(is_leader_metric).then_some(node)
         })
@@ -53,11 +56,14 @@ async fn assert_transfer_then_rejection<D: TestDaemon>(plan: ClusterPlan) {
     let full_follower = (old_leader + 1) % 3;
     let healthy_node = (old_leader + 2) % 3;
     nodes.set_disk_full(full_follower, true).await;
-    wait_until(async || nodes.wait_for_leader().await == healthy_node).await;
+    wait_until("the node with free space leads", async || nodes.wait_for_leader().await == healthy_node).await;
     let mut names = [old_leader, full_follower].map(|node| format!("n{}", node + 1));
     names.sort();
     nodes.wait_for_text(healthy_node, "GET /health", &format!("insufficient disk space on {}", names.join(", "))).await;
-    wait_until(async || nodes.request(healthy_node, "PUT /kv/x", "2").await.problem() == (503, "disk-full")).await;
+    wait_until("a write is rejected for lack of space", async || {
+        nodes.request(healthy_node, "PUT /kv/x", "2").await.problem() == (503, "disk-full")
+    })
+    .await;
     nodes.retry_until_response("DELETE /kv/x", "", (200, "")).await;
 
     nodes.set_disk_full(old_leader, false).await;

@@ -89,7 +89,7 @@ impl<D: TestDaemon> Nodes<D> {
     pub async fn start_node(&mut self, node: usize) {
         let config = &self.configs[node];
         let start = async || D::start(config.clone()).await.ok();
-        self.running[node] = Some(eventually(start).await);
+        self.running[node] = Some(eventually(&format!("node {node} starts"), start).await);
     }
 
     pub fn url(&self, node: usize) -> &str {
@@ -123,6 +123,7 @@ impl<D: TestDaemon> Nodes<D> {
     }
 
     pub async fn wait_until_ready(&self, node: usize) {
-        wait_until(async || self.request(node, "GET /ready", "").await.status == 200).await;
+        wait_until(&format!("node {node} is ready"), async || self.request(node, "GET /ready", "").await.status == 200)
+            .await;
     }
 }

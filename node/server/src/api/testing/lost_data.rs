@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use futures_util::future::join_all;
 use quorumscope_core::driver::Stall;
-use quorumscope_harness::asynchronous::{TIMEOUT, eventually, wait_until};
+use quorumscope_harness::asynchronous::{eventually, wait_until, with_timeout};
 use quorumscope_node::setup::config::ProtocolKind;
 use quorumscope_node::setup::keys::ClusterPlan;
 use quorumscope_node::setup::kind::ClusterKind;
@@ -43,13 +43,15 @@ impl<D: TestDaemon> Nodes<D> {
 
     async fn wait_for_links(&self, node: usize) {
         for peer in self.others(node) {
-            wait_until(async || self.listed(peer, "peers", node).await.is_some_and(|item| item["connected"] == true))
-                .await;
+            wait_until(&format!("node {peer} is connected to node {node}"), async || {
+                self.listed(peer, "peers", node).await.is_some_and(|item| item["connected"] == true)
+            })
+            .await;
         }
     }
 
     async fn wait_for_replication_detail(&self, node: usize, expected: &str) {
-        wait_until(async || {
+        wait_until(&format!("the health check reports {expected:?}"), async || {
             let health = self.request(node, "GET /health", "").await.json;
             health["checks"]["replication"]["detail"].as_str().is_some_and(|detail| detail.contains(expected))
         })
@@ -58,7 +60,7 @@ impl<D: TestDaemon> Nodes<D> {
 
     async fn failure_of(&mut self, node: usize) -> String {
         let failure = self.running[node].as_mut().unwrap().failure();
-        tokio::time::timeout(TIMEOUT, failure).await.expect("the node stops")
+        with_timeout("the node stops", failure).await
     }
 
     async fn stop_all(&mut self) {
@@ -86,7 +88,7 @@ async fn roll_back_follower<D: TestDaemon>(nodes: &mut Nodes<D>) -> (usize, usiz
 
         let commit_index = nodes.commit_entry().await;
         for peer in nodes.others(follower) {
-            wait_until(async || {
+            wait_until("the peer knows the follower's progress", async || {
                 let acknowledged = nodes.listed(peer, "peers", follower).await.unwrap()["acknowledged"].as_u64();
                 acknowledged >= Some(commit_index) || !is_byzantine && nodes.status(peer).await["role"] == "follower"
             })
@@ -96,7 +98,7 @@ async fn roll_back_follower<D: TestDaemon>(nodes: &mut Nodes<D>) -> (usize, usiz
         nodes.running[follower] = None;
         nodes.configs[follower].node.data = old_copy;
         nodes.start_node(follower).await;
-        let reporter = eventually(async || {
+        let reporter = eventually("the old copy is reported or has caught up", async || {
             let caught_up_undetected = !is_byzantine && nodes.status(follower).await["caught_up"] == true;
             for peer in nodes.others(follower) {
                 if nodes.listed(peer, "lost", follower).await.is_some() {
@@ -144,7 +146,7 @@ pub async fn node_that_lost_entries_is_repaired_or_stays_down<D: TestDaemon>() {
                     && nodes.request(follower, "GET /ready", "").await.status == 200
             };
             tokio::select! {
-                () = wait_until(is_repaired) => return,
+                () = wait_until("the follower is repaired and ready", is_repaired) => return,
                 failure = daemon.failure() => assert!(has_groups, "{failure}"),
             }
             daemon.stop().await;

@@ -30,7 +30,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use hyper::{HeaderMap, Request};
-use quorumscope_harness::asynchronous::TIMEOUT;
+use quorumscope_core::record::Role;
+use quorumscope_harness::asynchronous::{wait_until, with_timeout};
 use quorumscope_node::setup::config::NodeConfig;
 use quorumscope_node::setup::keys::{self, ClusterPlan};
 use serde_json::Value;
@@ -146,12 +147,25 @@ pub async fn send_on(
         request = request.header(*name, value);
     }
 
-    let response =
-        tokio::time::timeout(TIMEOUT, connection.send(request, body.into(), MAX_RESPONSE_BYTES)).await.expect(line);
+    let exchange = connection.send(request, body.into(), MAX_RESPONSE_BYTES);
+    let response = with_timeout(&format!("`{line}` gets a response"), exchange).await;
     let (head, body) = response.unwrap().into_parts();
     let text = String::from_utf8_lossy(&body).into();
     let json = serde_json::from_slice(&body).unwrap_or_default();
     TestResponse { status: head.status.as_u16(), headers: head.headers, text, json }
+}
+
+/// Makes a Raft or Paxos node the leader of a cluster that has none, without waiting for an election timeout.
+pub async fn elect(node: &crate::Handle) {
+    wait_until("the node wins the first election", async || {
+        let role = node.report().await.expect("the node runs").status.role;
+        // Pre-votes are lost until the peers have connected. A candidate has reached them.
+        if matches!(role, Role::Follower | Role::PreCandidate) {
+            assert!(node.fire_timer().await);
+        }
+        role == Role::Leader
+    })
+    .await;
 }
 
 /// Returns a free base port for up to nine nodes, below the ephemeral port range. Each test gets a different one.

@@ -23,7 +23,10 @@ impl<D: TestDaemon> Nodes<D> {
     }
 
     pub async fn wait_until_unready(&self, node: usize) {
-        wait_until(async || self.request(node, "GET /ready", "").await.status == 503).await;
+        wait_until(&format!("node {node} is not ready"), async || {
+            self.request(node, "GET /ready", "").await.status == 503
+        })
+        .await;
     }
 
     /// Opens each kind of event stream that the cluster has.
@@ -37,8 +40,10 @@ impl<D: TestDaemon> Nodes<D> {
         let mut streams = Vec::new();
         for target in targets {
             streams.push(
-                eventually(async || EventStreamReader::open(self.url(node), target, &self.admin, None).await.ok())
-                    .await,
+                eventually(&format!("{target} opens"), async || {
+                    EventStreamReader::open(self.url(node), target, &self.admin, None).await.ok()
+                })
+                .await,
             );
         }
         streams
@@ -66,17 +71,23 @@ pub async fn stuck_follower_is_named_and_ends_streams<D: TestDaemon>() {
         // The follower's disk hangs while the others commit.
         nodes.inject_faults(follower, DISK_HANGS).await;
         nodes.commit_entry().await;
-        wait_until(async || nodes.is_reported_lagging(follower).await).await;
+        wait_until("the follower is reported as lagging", async || nodes.is_reported_lagging(follower).await).await;
         for mut stream in streams {
             stream.read_to_end().await;
         }
-        let reason = eventually(async || nodes.client().readiness_of(nodes.url(follower)).await.err()).await;
+        let reason = eventually("the client sees that the follower is not ready", async || {
+            nodes.client().readiness_of(nodes.url(follower)).await.err()
+        })
+        .await;
         assert!(!reason.contains("returned 503"), "the client reports the node's reason");
 
         // The disk recovers.
         nodes.inject_faults(follower, "{}").await;
         nodes.wait_until_ready(follower).await;
-        wait_until(async || !nodes.is_reported_lagging(follower).await).await;
+        wait_until("the follower is no longer reported as lagging", async || {
+            !nodes.is_reported_lagging(follower).await
+        })
+        .await;
     };
     join_all(served_plans::<D>(plan_per_protocol().chain([sharded(3), federated(3)])).into_iter().map(check_cluster))
         .await;
@@ -88,7 +99,7 @@ pub async fn cluster_that_cannot_order_is_not_ready<D: TestDaemon>() {
         let nodes = Nodes::<D>::start(plan, |_| {}).await;
         let node_count = nodes.configs.len();
         let mut candidates = (0..node_count).cycle();
-        let writer = eventually(async || {
+        let writer = eventually("a write succeeds", async || {
             let node = candidates.next()?;
             (nodes.request(node, "PUT /kv/x", "1").await.status == 200).then_some(node)
         })

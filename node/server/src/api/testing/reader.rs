@@ -1,10 +1,9 @@
 //! A client for event streams.
 
-use quorumscope_harness::asynchronous::TIMEOUT;
+use quorumscope_harness::asynchronous::with_timeout;
 use serde_json::Value;
 use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader, Lines};
 use tokio::net::TcpSocket;
-use tokio::time::timeout;
 
 /// An event stream client that reads only on demand.
 pub struct EventStreamReader(Lines<BufReader<tokio::net::TcpStream>>);
@@ -38,16 +37,16 @@ impl EventStreamReader {
                 }
             }
         };
-        timeout(TIMEOUT, read).await.expect("an event arrives")
+        with_timeout("an event arrives", read).await
     }
 
     /// Reads until the node ends the stream.
     pub async fn read_to_end(&mut self) {
         let read = async { while self.0.next_line().await.unwrap().is_some() {} };
-        timeout(TIMEOUT, read).await.expect("the stream ends");
+        with_timeout("the stream ends", read).await;
     }
 
     async fn next_line(&mut self) -> String {
-        timeout(TIMEOUT, self.0.next_line()).await.unwrap().unwrap().expect("the stream continues")
+        with_timeout("a line arrives", self.0.next_line()).await.unwrap().expect("the stream continues")
     }
 }

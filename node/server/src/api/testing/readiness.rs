@@ -19,7 +19,7 @@ impl<D: TestDaemon> Nodes<D> {
     /// Commits an entry in the first group, through any running node. Returns that node's commit index.
     pub async fn commit_entry(&self) -> u64 {
         let cluster = &self.configs[0].cluster;
-        eventually(async || {
+        eventually("an entry commits", async || {
             let name = format!("x{}", crate::random_seed().unwrap());
             let (line, body) = match (cluster.shards, cluster.agents) {
                 (Some(_), _) => ("PUT /global/x", name),
@@ -53,12 +53,9 @@ pub(super) fn read_files_once_stable(dir: &Path) -> Vec<(PathBuf, Vec<u8>)> {
         }
     }
 
-    loop {
-        let files = read_files(dir.into());
-        if files == read_files(dir.into()) {
-            return files;
-        }
-    }
+    quorumscope_harness::eventually("two reads of the directory agree", || {
+        Some(read_files(dir.into())).filter(|files| *files == read_files(dir.into()))
+    })
 }
 
 /// Restarts a follower that at first receives messages but can neither request nor store entries, and checks that it is
@@ -77,7 +74,7 @@ async fn assert_ready_only_after_catch_up<D: TestDaemon>(plan: ClusterPlan) {
 
     // The follower must not be ready before it has applied that commit.
     let mut connected_polls = 0;
-    eventually(async || {
+    eventually("the follower is connected", async || {
         let status_before = nodes.status(follower).await;
         let is_ready = nodes.request(follower, "GET /ready", "").await.status == 200;
         let applied = nodes.status(follower).await["applied"].as_u64();
@@ -112,7 +109,7 @@ pub async fn hung_disk_fails_readiness<D: TestDaemon>() {
     let check_cluster = async |plan: ClusterPlan| {
         let nodes = Nodes::<D>::start(plan, |_| {}).await;
         assert_eq!(nodes.request(2, "PUT /faults", r#"{"disk_hangs":true}"#).await.status, 200);
-        let readiness_status = eventually(async || {
+        let readiness_status = eventually("the capacity is critical", async || {
             let is_critical =
                 nodes.request(2, "GET /health", "").await.json["checks"]["capacity"]["status"] == "critical";
             let status = nodes.request(2, "GET /ready", "").await.status;

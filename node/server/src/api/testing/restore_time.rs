@@ -46,7 +46,7 @@ async fn assert_restore_rewinds_time<D: TestDaemon>(plan: ClusterPlan) {
     let old_cluster = Nodes::<D>::start(plan.clone(), |_| {}).await;
     if has_keys {
         let line = format!("PUT /kv/lock?ttl_ms={}", CLOCK_LEAD.0 / 1_000 + HOUR_MS);
-        wait_until(async || old_cluster.request(0, &line, "1").await.status == 200).await;
+        wait_until("the lock is written", async || old_cluster.request(0, &line, "1").await.status == 200).await;
     }
     let file = advance_log_time(&old_cluster.client().backup().await.unwrap());
     drop(old_cluster);
@@ -58,7 +58,7 @@ async fn assert_restore_rewinds_time<D: TestDaemon>(plan: ClusterPlan) {
     assert!(lead_s.parse::<f64>().unwrap() < 3_600.0, "log time is {lead_s} s ahead");
 
     if has_keys {
-        let lock = eventually(async || {
+        let lock = eventually("the restored cluster responds to a read", async || {
             Some(new_cluster.request(0, "GET /kv/lock", "").await).filter(|response| response.status < 500)
         })
         .await;

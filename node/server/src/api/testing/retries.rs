@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use quorumscope_core::protocol::ReadConsistency::Index;
+use quorumscope_harness::asynchronous::with_timeout;
 use quorumscope_node::setup::config::ClientConfig;
 use quorumscope_node::setup::config::ProtocolKind::{HotStuff, Hybrid, Paxos, Pbft, Raft};
 use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
@@ -83,7 +84,10 @@ pub async fn key_requests_pass_hung_nodes<D: TestDaemon>() {
             async { client().set_if("a", "1", None, Condition::Absent).await.unwrap() },
             async { client().with_one_off_writes().set_if("b", "1", None, Condition::Absent).await.unwrap() },
             async { assert_eq!(client().get("x", Index).await.unwrap().as_deref(), Some("1")) },
-            async { assert_eq!(client().watch("x", Some(&cursor)).await.unwrap().next().await.unwrap().key, "x") },
+            async {
+                let mut watch = client().watch("x", Some(&cursor)).await.unwrap();
+                assert_eq!(with_timeout("the watch reports the write", watch.next()).await.unwrap().key, "x");
+            },
             async { client().backup().await.unwrap() },
         );
     }

@@ -12,7 +12,7 @@ use std::{env, fs};
 
 use quorumscope_core::executor::LogApplier;
 use quorumscope_core::snapshot::Snapshot;
-use quorumscope_harness::asynchronous::eventually;
+use quorumscope_harness::asynchronous::{eventually, wait_until};
 use quorumscope_node::setup::config::NodeConfig;
 use quorumscope_node::setup::keys::{ClusterPlan, SecretKey};
 use quorumscope_node::setup::kind::ClusterKind;
@@ -104,9 +104,11 @@ async fn write_values<D: TestDaemon>(nodes: &Nodes<D>) {
     assert_eq!(send(nodes.url(0), "PUT /kv/ann", &headers, "900").await.status, 200);
     if kind.is_byzantine() {
         // Each read is a batch, and so brings the next checkpoint closer.
-        while request_ok(nodes, "GET /raft/status", "").await["snapshot_index"].as_u64().unwrap_or(0) == 0 {
+        wait_until("a checkpoint is stored", async || {
             request_ok(nodes, "GET /kv/ann", "").await;
-        }
+            request_ok(nodes, "GET /raft/status", "").await["snapshot_index"].as_u64() > Some(0)
+        })
+        .await;
     } else if kind != ClusterKind::Shards {
         request_ok(nodes, "POST /raft/snapshot", "").await;
     }
@@ -124,8 +126,10 @@ async fn assert_values_readable<D: TestDaemon>(nodes: &Nodes<D>) {
 
 /// Retries a request while the node is unavailable, and returns the body of its response.
 async fn request_ok<D: TestDaemon>(nodes: &Nodes<D>, line: &str, body: &str) -> Value {
-    let response =
-        eventually(async || Some(nodes.request(0, line, body).await).filter(|response| response.status < 500)).await;
+    let response = eventually(&format!("the node responds to `{line}`"), async || {
+        Some(nodes.request(0, line, body).await).filter(|response| response.status < 500)
+    })
+    .await;
     assert_eq!(response.status, 200, "{line}: {}", response.text);
     response.json
 }

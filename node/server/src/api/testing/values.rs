@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorumscope_core::protocol::ReadConsistency;
+use quorumscope_harness::asynchronous::with_timeout;
 use quorumscope_node::setup::config::ProtocolKind;
 use quorumscope_node::setup::keys::ClusterPlan;
 use quorumscope_node::setup::token::Operation;
@@ -263,12 +264,10 @@ pub async fn assert_client_operations_work<D: TestDaemon>(nodes: &Nodes<D>) {
 
     client.renew(key, Duration::from_millis(1), Condition::Present).await.unwrap().unwrap();
     let mut watch = client.watch("a +/", Some(&first_page.cursor)).await.unwrap();
-    let set = watch.next().await.unwrap();
+    let set = with_timeout("the watch reports the write", watch.next()).await.unwrap();
     assert_eq!((&*set.key, set.revision, set.kind), (key, revision, WatchEventKind::Set(b"\xff"[..].into())));
-    assert_eq!(
-        client.watch("a +/", Some(watch.cursor())).await.unwrap().next().await.unwrap().kind,
-        WatchEventKind::Expire
-    );
+    let mut resumed = client.watch("a +/", Some(watch.cursor())).await.unwrap();
+    assert_eq!(with_timeout("the key expires", resumed.next()).await.unwrap().kind, WatchEventKind::Expire);
     assert_eq!(client.renew(key, hour, Condition::Always).await.unwrap(), None);
 }
 

@@ -107,13 +107,13 @@ async fn cached_token_still_expires() {
     let cluster = Cluster::start_raft(1).await;
     let read_status =
         async |token: &str| send(cluster.url(0), "GET /kv/x?consistency=stale", &[bearer(token)], "").await.status;
-    let token = eventually(async || {
+    let token = eventually("a token is accepted before it expires", async || {
         let expires_s = unix_now_us() / 1_000_000 + 1;
         let token = cluster.sign(&Capability { expires_s, ..cluster.capability(&[Operation::Get], "") });
         (read_status(&token).await == 404).then_some(token)
     });
     let token = token.await;
-    wait_until(async || read_status(&token).await == 401).await;
+    wait_until("the token expires", async || read_status(&token).await == 401).await;
 }
 
 /// A replayed signed proposal is applied once, and a modified one is rejected. The signed message is built from its

@@ -29,11 +29,16 @@ async fn reads_do_not_rewrite_state_and_restart_replays_them() {
     .await;
     let value = "v".repeat(300_000);
     for key in 0..8 {
-        wait_until(async || nodes.request(0, &format!("PUT /kv/k{key}"), &value).await.status == 200).await;
+        wait_until("a write succeeds", async || {
+            nodes.request(0, &format!("PUT /kv/k{key}"), &value).await.status == 200
+        })
+        .await;
     }
 
     read_past_checkpoint(&nodes).await;
-    let stored_index = eventually(async || Some(snapshot_index(&nodes).await).filter(|index| *index > 0)).await;
+    let stored_index =
+        eventually("a checkpoint is stored", async || Some(snapshot_index(&nodes).await).filter(|index| *index > 0))
+            .await;
     read_past_checkpoint(&nodes).await;
     read_past_checkpoint(&nodes).await;
     assert_eq!(snapshot_index(&nodes).await, stored_index);

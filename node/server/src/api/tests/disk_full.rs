@@ -25,7 +25,7 @@ async fn full_byzantine_replica_checkpoints_without_clients() {
     assert_eq!(nodes.request(0, "PUT /kv/x", "2").await.problem(), (503, "disk-full"));
 
     nodes.wait_for_text(0, "GET /metrics", "consensus_disk_full 1\n").await;
-    eventually(async || {
+    eventually("a checkpoint is stored", async || {
         (!nodes.request(0, "GET /metrics", "").await.text.contains("consensus_snapshot_index 0\n")).then_some(())
     })
     .await;

@@ -32,6 +32,9 @@ async fn unsupported_upgrade_does_not_stop_byzantine_replicas() {
         client.set("x", "1", None).await.unwrap();
         cluster.daemons[0].as_ref().unwrap().node().upgrade_format(NEWEST_FORMAT + 1).await.unwrap();
         client.set("x", "2", None).await.unwrap();
-        wait_until(async || client.status_of(cluster.url(0)).await.unwrap()["format"] == NEWEST_FORMAT).await;
+        wait_until("the node has the newest format", async || {
+            client.status_of(cluster.url(0)).await.unwrap()["format"] == NEWEST_FORMAT
+        })
+        .await;
     }
 }

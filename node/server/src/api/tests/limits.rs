@@ -3,10 +3,9 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use quorumscope_harness::asynchronous::{TIMEOUT, eventually, wait_until};
+use quorumscope_harness::asynchronous::{TIMEOUT, eventually, wait_until, with_timeout};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpSocket, TcpStream};
-use tokio::time::timeout;
 
 use super::{Cluster, Connection, Limits, bearer, send, send_on};
 use crate::api::MAX_VALUE_BYTES;
@@ -22,7 +21,7 @@ async fn connect_and_send(address: SocketAddr, text: &str) -> TcpStream {
 /// Reads everything the node sends until it closes or resets the connection.
 async fn read_until_closed(stream: &mut TcpStream) -> String {
     let mut bytes = Vec::new();
-    drop(timeout(TIMEOUT, stream.read_to_end(&mut bytes)).await.expect("the node keeps the connection"));
+    drop(with_timeout("the node closes the connection", stream.read_to_end(&mut bytes)).await);
     String::from_utf8_lossy(&bytes).into()
 }
 
@@ -85,12 +84,15 @@ async fn slow_reader_is_dropped_and_budget_released() {
     let address = cluster.serve_with_limits(Limits { body_bytes: MAX_VALUE_BYTES * 3 / 2, ..limits }).await;
     let get = format!("GET /kv/large HTTP/1.1\r\nAuthorization: Bearer {}\r\n\r\n", cluster.admin);
     let mut slow_reader = connect_and_send(address, &get).await;
-    slow_reader.read_u8().await.unwrap();
+    with_timeout("the response begins", slow_reader.read_u8()).await.unwrap();
 
     // The budget has space for only one such response.
     let url = format!("http://{address}");
     let token = [bearer(&cluster.admin)];
-    wait_until(async || send(&url, "GET /kv/large", &token, "").await.status == 200).await;
+    wait_until("the slow reader's budget is released", async || {
+        send(&url, "GET /kv/large", &token, "").await.status == 200
+    })
+    .await;
     assert!(read_until_closed(&mut slow_reader).await.len() < MAX_VALUE_BYTES);
 }
 
@@ -106,11 +108,14 @@ async fn stalled_uploads_block_only_large_bodies() {
         format!("PUT /kv/x HTTP/1.1\r\nAuthorization: Bearer {}\r\nContent-Length: 99999\r\n\r\n", cluster.admin);
     let upload = connect_and_send(address, &(head + &"v".repeat(12_000))).await;
     let read = async || send(&url, "GET /kv/large", &token, "").await;
-    let rejected = eventually(async || Some(read().await).filter(|response| response.status == 429)).await;
+    let rejected = eventually("the upload has taken the budget", async || {
+        Some(read().await).filter(|response| response.status == 429)
+    })
+    .await;
     assert_eq!(rejected.headers["retry-after"], "1");
     assert_eq!(send(&url, "PUT /kv/y", &token, "v".repeat(60_000)).await.status, 429);
     assert_eq!(send(&url, "PUT /kv/y", &token, "small").await.status, 200);
 
     drop(upload);
-    wait_until(async || read().await.status == 200).await;
+    wait_until("the upload's budget is released", async || read().await.status == 200).await;
 }

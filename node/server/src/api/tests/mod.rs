@@ -25,7 +25,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use quorumscope_core::types::Incarnation;
-use quorumscope_harness::asynchronous::{TIMEOUT, eventually, wait_until};
+use quorumscope_harness::asynchronous::{STABLE_ELECTION_TIMEOUT, TIMEOUT, eventually, wait_until, with_timeout};
 use quorumscope_node::net::peers::Peers;
 use quorumscope_node::setup::config::{ClientConfig, NodeConfig, ProtocolKind};
 use quorumscope_node::setup::keys::{self, ClusterPlan, SecretKey};
@@ -35,7 +35,7 @@ use tempfile::TempDir;
 use tokio::net::TcpSocket;
 
 use super::client::{Client, Connection};
-use super::testing::{TestDaemon, TestResponse, bearer, fixture, free_base_port, send, send_on};
+use super::testing::{TestDaemon, TestResponse, bearer, elect, fixture, free_base_port, send, send_on};
 use super::{Context, Limits, service};
 use crate::daemon::Daemon;
 use crate::{ClusterKind, NodeError};
@@ -106,8 +106,13 @@ impl Cluster {
             let mut config = NodeConfig::load_with(file, []).unwrap();
             config.node.segment_bytes = Some(1 << 20);
             config.consensus.request_timeout = Some(TIMEOUT);
-            // Use a long election timeout, so that a loaded machine does not trigger elections.
-            config.consensus.election_timeout = Some(Duration::from_millis(if nodes == 1 { 150 } else { 1_500 }));
+            if protocol.is_byzantine() {
+                // Any replica serves a request in any view, so a view change on a loaded machine does no harm.
+                config.consensus.election_timeout = Some(Duration::from_millis(if nodes == 1 { 150 } else { 1_500 }));
+            } else {
+                config.consensus.election_timeout = Some(STABLE_ELECTION_TIMEOUT);
+                config.consensus.heartbeat = Some(Duration::from_millis(50));
+            }
             adjust(&mut config);
             let mut capped_config = config.clone();
             capped_config.node.max_format = Some(format);
@@ -118,11 +123,14 @@ impl Cluster {
         for config in &cluster.configs {
             cluster.daemons.push(Some(Daemon::start(config.clone()).await.unwrap()));
         }
+        if !protocol.is_byzantine() {
+            elect(cluster.daemons.last().unwrap().as_ref().unwrap().node()).await;
+        }
         cluster
     }
 
     async fn stop(&mut self, node: usize) {
-        self.daemons[node].take().unwrap().stop().await;
+        with_timeout("the node stops", self.daemons[node].take().unwrap().stop()).await;
     }
 
     fn url(&self, node: usize) -> &str {
@@ -140,7 +148,7 @@ impl Cluster {
     async fn wait_for_leader(&self) -> usize {
         let mut client = self.client();
         client.set("ready", "", None).await.unwrap();
-        eventually(async || {
+        eventually("a node leads", async || {
             for node in 0..self.daemons.len() {
                 if client.status_of(self.url(node)).await.is_ok_and(|status| status["role"] == "leader") {
                     return Some(node);

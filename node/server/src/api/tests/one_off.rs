@@ -60,9 +60,9 @@ async fn node_without_majority_clocks_issues_no_deadline() {
     let mut nodes = Nodes::start(ordinary(2, Raft), |_| {}).await;
     let issues_deadline =
         async |nodes: &Nodes| nodes.request(0, "POST /sessions?one_off_ms=1000", "").await.json["time_ms"].is_u64();
-    wait_until(async || issues_deadline(&nodes).await).await;
+    wait_until("the node issues a deadline", async || issues_deadline(&nodes).await).await;
     nodes.running[1] = None;
-    wait_until(async || !issues_deadline(&nodes).await).await;
+    wait_until("the node issues no deadline", async || !issues_deadline(&nodes).await).await;
 }
 
 #[tokio::test]

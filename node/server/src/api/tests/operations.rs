@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use quorumscope_core::protocol::ReadConsistency;
-use quorumscope_harness::asynchronous::{TIMEOUT, eventually, wait_until};
+use quorumscope_harness::asynchronous::{TIMEOUT, eventually, wait_until, with_timeout};
 use quorumscope_node::setup::config::ProtocolKind;
 use quorumscope_node::setup::token::Operation;
 use serde_json::{Value, json};
@@ -36,7 +36,7 @@ async fn key_operations_work_over_tls() {
 
     // A key expires once log time has passed its TTL.
     client.set("brief", "1", Some(Duration::from_millis(1))).await.unwrap();
-    eventually(async || {
+    eventually("the key expires", async || {
         client.set("moves log time", "", None).await.unwrap();
         client.get("brief", ReadConsistency::Index).await.unwrap().is_none().then_some(())
     })
@@ -73,7 +73,8 @@ async fn write_applies_once_after_lost_response() {
     let config =
         ClientConfig { endpoints, token_file: Some(cluster.dir.path().join("admin.token")), ..ClientConfig::default() };
     let written = Client::new(&config, TIMEOUT).unwrap().set("x", "1", None).await.unwrap();
-    assert!(lost_response.await.unwrap().starts_with("HTTP/1.1 200"));
+    let lost_response = with_timeout("the proxy drops the response", lost_response).await.unwrap();
+    assert!(lost_response.starts_with("HTTP/1.1 200"));
     assert_eq!(written.previous, None, "a second application would have replaced the first");
 }
 
@@ -143,7 +144,10 @@ async fn requested_snapshot_is_reported_once_durable() {
         cluster.request(0, "PUT /faults", r#"{"disk_hangs":true}"#).await;
         let repair = async {
             let is_created = |metrics: &str| metrics.contains("consensus_snapshots_total 1\n");
-            wait_until(async || is_created(&cluster.request(0, "GET /metrics", "").await.text)).await;
+            wait_until("the snapshot is created", async || {
+                is_created(&cluster.request(0, "GET /metrics", "").await.text)
+            })
+            .await;
             let index = snapshot_index().await;
             cluster.request(0, "PUT /faults", "{}").await;
             index
@@ -159,18 +163,23 @@ async fn requested_snapshot_is_reported_once_durable() {
 async fn health_tracks_admin_operations_and_faults() {
     let mut cluster = Cluster::start_in_format(16, 3, ProtocolKind::Raft, |config| {
         config.server.allow_faults = true;
+        // The last step waits until the leader steps down.
+        config.consensus.election_timeout = Some(Duration::from_secs(4));
         config.node.max_format = config.node.max_format.or((config.node.id.0 == 3).then_some(16));
     })
     .await;
     let mut client = cluster.client();
     let wait_for_health = async |cluster: &Cluster, check: &str, status: &str| {
         let has_status = |response: &super::TestResponse| response.json["checks"][check]["status"] == status;
-        eventually(async || Some(cluster.request(0, "GET /health", "").await).filter(has_status)).await
+        eventually(&format!("the check {check} is {status}"), async || {
+            Some(cluster.request(0, "GET /health", "").await).filter(has_status)
+        })
+        .await
     };
 
     // After a leadership transfer, followers redirect to the new leader.
     assert_eq!(client.post("/raft/transfer", &json!({ "to": "n1" })).await.unwrap()["leader"], "n1");
-    let redirect = eventually(async || {
+    let redirect = eventually("the follower redirects", async || {
         Some(cluster.request(1, "PUT /kv/x?ttl_ms=9", "").await).filter(|response| response.status == 307)
     })
     .await;
@@ -206,7 +215,8 @@ async fn health_tracks_admin_operations_and_faults() {
     assert_eq!(cluster.request(1, "GET /raft/status", "").await.json["format"], 16);
 
     client.post("/raft/format", &upgrade).await.unwrap();
-    wait_until(async || cluster.request(1, "GET /raft/status", "").await.json["format"] == 17).await;
+    wait_until("n2 has the new format", async || cluster.request(1, "GET /raft/status", "").await.json["format"] == 17)
+        .await;
 
     // Without n2, the cluster has no quorum.
     cluster.stop(1).await;

@@ -48,7 +48,7 @@ async fn removal_does_not_count_stalled_voter() {
 
         let stalled_name = nodes.configs[stalled].node.id.to_string();
         let mut healthy_nodes = (0..3).filter(|node| *node != stalled).cycle();
-        eventually(async || {
+        eventually("the rejection names the stalled voter", async || {
             let response = nodes.request(healthy_nodes.next()?, "POST /raft/members", &body).await;
             assert_ne!(response.status, 200);
             let names_voter = response.json["detail"].as_str()?.contains(&stalled_name);

@@ -21,7 +21,7 @@ async fn timed_out_read_is_reported_as_unavailable() {
     let token_file = Some(nodes.configs[0].node.data.join("../../admin.token"));
     let config = ClientConfig { endpoints: vec![nodes.url(0).into()], token_file, ..ClientConfig::default() };
     let mut client = Client::new(&config, Duration::from_millis(300)).unwrap();
-    eventually(async || match client.get("x", ReadConsistency::Index).await {
+    eventually("a read times out waiting for a quorum", async || match client.get("x", ReadConsistency::Index).await {
         Err(ClientError::Unavailable(reason)) => {
             assert!(!reason.contains("may still"), "{reason}");
             reason.contains("timed out waiting for a quorum").then_some(())
@@ -40,7 +40,8 @@ async fn pbft_replica_is_healthy_after_lone_timeout() {
     for node in [0, 2, 3] {
         nodes.running[node] = None;
     }
-    let has_stalled = wait_until(async || consensus_check(&nodes).await["status"] != "healthy");
+    let has_stalled =
+        wait_until("the lone replica is unhealthy", async || consensus_check(&nodes).await["status"] != "healthy");
     tokio::select! { () = has_stalled => {}, response = nodes.request(1, "PUT /kv/x", "1") => assert_ne!(response.status, 200) }
     // Restart to drop the pending request, which would otherwise trigger a view change on the other replicas too.
     nodes.running[1] = None;
@@ -48,5 +49,5 @@ async fn pbft_replica_is_healthy_after_lone_timeout() {
         nodes.start_node(node).await;
     }
     nodes.wait_until_ready(1).await;
-    wait_until(async || consensus_check(&nodes).await["status"] == "healthy").await;
+    wait_until("the replica is healthy", async || consensus_check(&nodes).await["status"] == "healthy").await;
 }

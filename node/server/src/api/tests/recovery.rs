@@ -19,7 +19,7 @@ async fn corrupt_log_is_repaired_from_peer() {
     let mut client = cluster.client();
     let wait_for_key = async |cluster: &Cluster, key: &str| {
         let line = format!("GET /kv/{key}?consistency=stale");
-        eventually(async || {
+        eventually(&format!("the node has the key {key}"), async || {
             Some(cluster.request(corrupt_node, &line, "").await).filter(|response| response.status == 200)
         })
         .await
@@ -41,8 +41,8 @@ async fn corrupt_log_is_repaired_from_peer() {
     }
     assert_eq!(corrupted_files, 1);
 
-    let started = tokio::time::timeout(TIMEOUT, Daemon::start(cluster.configs[corrupt_node].clone())).await;
-    cluster.daemons[corrupt_node] = Some(started.expect("a peer repairs the store").unwrap());
+    let started = with_timeout("a peer repairs the store", Daemon::start(cluster.configs[corrupt_node].clone())).await;
+    cluster.daemons[corrupt_node] = Some(started.unwrap());
     assert_eq!(wait_for_key(&cluster, "marked").await.json["value"], MARKER_VALUE);
 }
 
@@ -51,9 +51,11 @@ async fn retired_survivor_bootstraps_new_cluster() {
     let mut cluster = Cluster::start_raft(3).await;
     let leader = cluster.wait_for_leader().await;
     let written_index = cluster.request(leader, "PUT /kv/x", "kept").await.json["index"].as_u64().unwrap();
-    for node in [leader + 1, leader + 2, leader] {
-        cluster.stop(node % 3).await;
-    }
+    // The leader stops last, and would wait a whole election timeout for a successor.
+    cluster.stop((leader + 1) % 3).await;
+    cluster.stop((leader + 2) % 3).await;
+    assert!(cluster.daemons[leader].as_ref().unwrap().node().set_paused(true).await);
+    cluster.stop(leader).await;
 
     // The leader can be retired only if both other nodes are lost.
     let old_config = &cluster.configs[leader];
@@ -79,7 +81,7 @@ async fn retired_survivor_bootstraps_new_cluster() {
 
     Daemon::restore(&new_config, &retired.backup).unwrap();
     let daemon = Daemon::start(new_config).await.unwrap();
-    let read = eventually(async || {
+    let read = eventually("the new cluster serves a read", async || {
         daemon.node().read("x".into(), quorumscope_core::protocol::ReadConsistency::Index).await.ok()
     })
     .await;
@@ -98,7 +100,10 @@ async fn large_values_do_not_accumulate() {
             cluster.request(0, "PUT /kv/x", &value).await;
         }
         let node = cluster.daemons[0].as_ref().unwrap().node();
-        eventually(async || node.observe().await.filter(|observation| observation.snapshot_index.0 > 0)).await;
+        eventually("the node takes a snapshot", async || {
+            node.observe().await.filter(|observation| observation.snapshot_index.0 > 0)
+        })
+        .await;
 
         let session = cluster.request(0, "POST /sessions", "").await.json["session"].as_str().unwrap().to_owned();
         for number in 2..12 {
@@ -125,11 +130,14 @@ async fn restarted_follower_catches_up_before_ready() {
     cluster.configs[follower].server.allow_faults = true;
     cluster.daemons[follower] = Some(Daemon::start(cluster.configs[follower].clone()).await.unwrap());
     cluster.request(follower, "PUT /faults", r#"{"disk_delay_ms":200}"#).await;
-    wait_until(async || cluster.request(follower, "GET /ready", "").await.status == 200).await;
+    wait_until("the follower is ready", async || cluster.request(follower, "GET /ready", "").await.status == 200).await;
     assert_eq!(cluster.request(follower, "GET /kv/missed?consistency=stale", "").await.status, 200);
 
     let load = tokio::spawn(async move { while client.set("load", "", None).await.is_ok() {} });
-    wait_until(async || cluster.request(follower, "GET /kv/load?consistency=stale", "").await.status == 200).await;
-    tokio::time::timeout(TIMEOUT, cluster.stop(follower)).await.expect("the node stops despite ongoing appends");
+    wait_until("the follower has applied the load", async || {
+        cluster.request(follower, "GET /kv/load?consistency=stale", "").await.status == 200
+    })
+    .await;
+    cluster.stop(follower).await;
     load.abort();
 }

@@ -113,7 +113,7 @@ async fn watch_fails_over_from_removed_replica() {
     cluster.launch_spare_node().await;
     cluster.replace_n4_with_n5(0).await;
     cluster.client_at(0).set("after", "2", None).await.unwrap();
-    assert_eq!(tokio::time::timeout(TIMEOUT, watch.next()).await.unwrap().unwrap().key, "after");
+    assert_eq!(with_timeout("the watch reports the write", watch.next()).await.unwrap().key, "after");
 }
 
 /// The client lacks n5's key. Of its endpoints, only n4 votes before the change, and only n5 after it.
@@ -140,8 +140,10 @@ async fn assert_replace_backup_and_restore_work(protocol: ProtocolKind) {
     old_cluster.launch_spare_node().await;
     old_cluster.replace_n4_with_n5(0).await;
     old_cluster.client_at(4).set("after", "2", None).await.unwrap();
-    wait_until(async || old_cluster.configs[..2].iter().all(|config| config.node.data.join("certificates").exists()))
-        .await;
+    wait_until("n1 and n2 have stored n5's certificate", async || {
+        old_cluster.configs[..2].iter().all(|config| config.node.data.join("certificates").exists())
+    })
+    .await;
 
     // Restart the three original nodes. n3 must learn of the change from n1 and n2.
     for node in [0, 1, 3, 4] {
@@ -196,7 +198,7 @@ async fn restored_paxos_cluster_replaces_dead_node() {
     for (action, node, list, length) in
         [("add", 4, "learners", 1), ("promote", 4, "voters", 4), ("remove", 3, "voters", 3)]
     {
-        eventually(async || {
+        eventually(&format!("`{action} n{node}` takes effect"), async || {
             drop(new_cluster.client().post("/raft/members", &json!({ action: [format!("n{node}")] })).await);
             let status = new_cluster.client().status_of(new_cluster.url(3)).await.ok()?;
             (status[list].as_array()?.len() == length).then_some(())
@@ -214,7 +216,11 @@ async fn voter_change_requires_operator_signature() {
     let mut cluster = Cluster::start(4, ProtocolKind::Pbft, shorten_timeouts).await;
     let change_status = async |cluster: &Cluster, body: &str| {
         let is_final = |response: &TestResponse| response.status != 503;
-        eventually(async || Some(cluster.request(0, "POST /raft/members", body).await).filter(is_final)).await.status
+        eventually("the change gets a final response", async || {
+            Some(cluster.request(0, "POST /raft/members", body).await).filter(is_final)
+        })
+        .await
+        .status
     };
 
     // Unsigned, wrongly signed and invalid changes are rejected.
@@ -247,7 +253,8 @@ async fn voter_change_requires_operator_signature() {
         409,
         "an id is used once"
     );
-    wait_until(async || cluster.request(3, "GET /raft/status", "").await.json["epoch"] == 1).await;
+    wait_until("n4 is in the new epoch", async || cluster.request(3, "GET /raft/status", "").await.json["epoch"] == 1)
+        .await;
     assert_eq!(cluster.request(3, "PUT /kv/x", "1").await.status, 503);
 
     // An attacker submits a request with n4's key.
@@ -263,7 +270,7 @@ async fn voter_change_requires_operator_signature() {
     // A replica responds to a peer in an older epoch, which proves that it has read the preceding request.
     let stale_epoch_message =
         Packet::Message(1, pbft::Message::epoch_control(epoch::Message::Here { epoch: 0 })).encode();
-    eventually(async || {
+    eventually("n1 responds to the removed node", async || {
         for packet in [&request, &stale_epoch_message] {
             removed_node.send(NodeId(1), packet.clone());
         }

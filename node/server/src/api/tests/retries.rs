@@ -2,6 +2,7 @@
 
 use futures_util::future::join_all;
 use hyper::Method;
+use quorumscope_harness::asynchronous::with_timeout;
 use serde_json::json;
 
 use super::{Client, ClientConfig};
@@ -83,7 +84,8 @@ async fn watch_resumes_after_its_node_hangs() {
     let hangs: ResponseScript = |request| request.ends_with("prefix=").then(|| (0, START.into()));
     let resumes: ResponseScript = |request| request.ends_with("after=7").then(|| (0, format!("{START}{CHANGE}")));
     let (_, client) = fake_cluster(&[hangs, resumes]).await;
-    assert_eq!(client.watch("", None).await.unwrap().next().await.unwrap().key, "x");
+    let mut watch = client.watch("", None).await.unwrap();
+    assert_eq!(with_timeout("the watch resumes", watch.next()).await.unwrap().key, "x");
 }
 
 #[tokio::test]

@@ -11,7 +11,7 @@ use crate::api::testing::{generate_single_node, init_with_format};
 use crate::{Daemon, Handle, NEWEST_FORMAT, OLDEST_FORMAT};
 
 async fn write_and_get_revision(node: &Handle, update: Update) -> u64 {
-    let updated = eventually(async || node.update(update.clone(), None).await.ok()).await;
+    let updated = eventually("the write succeeds", async || node.update(update.clone(), None).await.ok()).await;
     let WriteResult::Done { revision, .. } = updated.written else { panic!("{updated:?}") };
     revision
 }

@@ -23,7 +23,7 @@ async fn full_session_accepts_retry_after_acknowledgement() {
                 ("request-number", number.to_string()),
                 ("acknowledged", acknowledged.to_string()),
             ];
-            eventually(async || {
+            eventually("the write gets a final response", async || {
                 let response = send(nodes.url(0), "PUT /kv/x", &headers, "1").await;
                 (response.status < 500 && response.problem() != (429, "overloaded")).then_some(response)
             })

@@ -3,10 +3,9 @@
 use std::time::Duration;
 
 use quorumscope_core::machine::kv::HISTORY_BYTES;
-use quorumscope_harness::asynchronous::{TIMEOUT, eventually};
+use quorumscope_harness::asynchronous::{TIMEOUT, eventually, with_timeout};
 use quorumscope_node::setup::config::ProtocolKind;
 use quorumscope_node::setup::token::{Capability, Operation};
-use tokio::time::timeout;
 
 use super::Nodes;
 use super::fixture::ordinary;
@@ -35,7 +34,7 @@ async fn stream_limits_apply_per_subject_and_overall() {
     open_streams.push(open("second", "/watch").await.unwrap());
     assert_eq!(open("third", "/watch").await.err(), Some(429));
     open_streams.remove(0);
-    eventually(async || open("greedy", "/watch").await.ok()).await;
+    eventually("the closed stream's permit is released", async || open("greedy", "/watch").await.ok()).await;
 }
 
 #[tokio::test]
@@ -57,13 +56,20 @@ async fn stalled_watcher_is_dropped_then_gets_410() {
     for key in 0..HISTORY_BYTES / MAX_VALUE_BYTES + 2 {
         client.set(&key.to_string(), &value, None).await.unwrap();
     }
-    eventually(async || EventStreamReader::open(&url, "/watch", &cluster.admin, None).await.ok()).await;
+    eventually("the stalled watcher is dropped", async || {
+        EventStreamReader::open(&url, "/watch", &cluster.admin, None).await.ok()
+    })
+    .await;
 
     // The next entry discards the history that the stalled watcher held.
     client.set("x", "", None).await.unwrap();
     let resume_error =
         async || EventStreamReader::open(&url, "/watch", &cluster.admin, Some(&start_cursor)).await.err();
-    assert_eq!(eventually(async || resume_error().await.filter(|status| *status != 429)).await, 410);
+    assert_eq!(
+        eventually("the resumed watch is rejected", async || resume_error().await.filter(|status| *status != 429))
+            .await,
+        410
+    );
     assert!(matches!(client.watch("", Some(&start_cursor)).await, Err(ClientError::Compacted(_))));
 }
 
@@ -80,7 +86,8 @@ async fn client_watch_fails_over_to_another_node() {
         }
 
         for value in values {
-            assert_eq!(timeout(TIMEOUT, watch.next()).await.unwrap().unwrap().kind, WatchEventKind::Set(value.into()));
+            let event = with_timeout("the watch reports the write", watch.next()).await.unwrap();
+            assert_eq!(event.kind, WatchEventKind::Set(value.into()));
         }
         nodes.running[0] = None;
     }

@@ -7,7 +7,7 @@ use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
-use quorumscope_harness::asynchronous::TIMEOUT;
+use quorumscope_harness::asynchronous::with_timeout;
 use quorumscope_node::setup::config::ProtocolKind;
 use serde_json::Value;
 use tokio::net::TcpListener;
@@ -89,6 +89,6 @@ async fn otlp_exports_prometheus_metrics_and_spans() {
     };
     tokio::select! {
         () = run_collector(listener, items) => panic!("the receiver has stopped"),
-        result = tokio::time::timeout(TIMEOUT, check) => result.expect("the collector lacks a span or a metric"),
+        () = with_timeout("the collector has a span and every metric", check) => {}
     }
 }

@@ -61,7 +61,8 @@ async fn verified_and_unverified_operations_agree() {
         assert_eq!((page.entries.len(), &*page.entries[0].key, page.more), (1, "x", true));
         let deleted = client.delete("x").await.unwrap();
         assert_eq!((deleted.revision, deleted.previous), (None, Some(entry.value)));
-        assert_eq!(client.watch("", Some(&page.cursor)).await.unwrap().next().await.unwrap().key, "x");
+        let mut watch = client.watch("", Some(&page.cursor)).await.unwrap();
+        assert_eq!(with_timeout("the watch reports the deletion", watch.next()).await.unwrap().key, "x");
 
         client.close().await;
         assert_eq!(client.delete("x").await.unwrap().previous, None);

@@ -6,7 +6,7 @@ mod traffic;
 use std::path::Path;
 
 use quorumscope_core::types::Incarnation;
-use quorumscope_harness::asynchronous::wait_until;
+use quorumscope_harness::asynchronous::{wait_until, with_timeout};
 use tokio::io::AsyncReadExt as _;
 use tokio::net::TcpStream;
 
@@ -20,9 +20,6 @@ use crate::setup::tls;
 
 const N1: NodeId = NodeId(1);
 const N2: NodeId = NodeId(2);
-
-/// Timeout that keeps a failing test from hanging.
-const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The files and ports of a test cluster. The ports stay bound, so that a node can restart on the same one.
 struct Fixture {
@@ -95,7 +92,7 @@ impl Fixture {
         let config = self.config(N2);
         let (socket, verdict) = self.send_hello(&config, |nonce| new_hello(&config, 1).sign(config.key(), nonce)).await;
         assert_eq!(verdict, None);
-        wait_until(async || n1.peer_info(N2).connected).await;
+        wait_until("the raw link is connected", async || n1.peer_info(N2).connected).await;
         socket
     }
 
@@ -110,7 +107,7 @@ impl TestNode {
     }
 
     async fn receive(&mut self) -> (NodeId, Bytes) {
-        tokio::time::timeout(TIMEOUT, self.inbox.recv()).await.unwrap().unwrap()
+        with_timeout("a payload arrives", self.inbox.recv()).await.unwrap()
     }
 
     async fn receive_payload(&mut self) -> Bytes {
@@ -119,7 +116,10 @@ impl TestNode {
     }
 
     async fn wait_for_rejection(&self, node: NodeId, expected: &str) {
-        wait_until(async || self.peer_info(node).rejection.is_some_and(|rejection| rejection.contains(expected))).await;
+        wait_until(&format!("{node} is rejected with {expected:?}"), async || {
+            self.peer_info(node).rejection.is_some_and(|rejection| rejection.contains(expected))
+        })
+        .await;
     }
 }
 
@@ -141,9 +141,9 @@ fn start_node(listener: std::net::TcpListener, config: &ReplicaConfig, hello: He
 /// Waits until both links are open at both ends, after which payloads stay in order.
 async fn wait_for_links(node: &TestNode, peer: &TestNode) {
     let link_count = |from: &TestNode, to: &TestNode| from.peers.shared.table().link_count(to.peers.shared.hello.node);
-    wait_until(async || link_count(node, peer) == 2 && link_count(peer, node) == 2).await;
+    wait_until("both links are open", async || link_count(node, peer) == 2 && link_count(peer, node) == 2).await;
 }
 
 async fn wait_for_close(stream: &mut TcpStream) {
-    let _ = tokio::time::timeout(TIMEOUT, stream.read_to_end(&mut Vec::new())).await.expect("the connection closes");
+    let _ = with_timeout("the connection closes", stream.read_to_end(&mut Vec::new())).await;
 }

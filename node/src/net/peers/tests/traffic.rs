@@ -54,7 +54,8 @@ async fn joining_node_connects_without_reconfiguring_peers() {
     config.node.max_format = Some(16);
     let mut joining = fixture.start_with(&config, new_hello(&config, 1));
 
-    wait_until(async || n1.peer_info(n4).connected && joining.peer_info(N1).connected).await;
+    wait_until("the joining node is connected", async || n1.peer_info(n4).connected && joining.peer_info(N1).connected)
+        .await;
     assert!(n1.peers.send(n4, "log".into()));
     assert!(joining.peers.send(N1, "ack".into()));
     assert_eq!((joining.receive().await, n1.receive().await), ((N1, "log".into()), (n4, "ack".into())));
@@ -72,8 +73,8 @@ async fn links_close_on_drop_and_reconnect_after_restart() {
     // Stop n2.
     let TestNode { peers, mut inbox } = n2;
     drop(peers);
-    assert_eq!(tokio::time::timeout(TIMEOUT, inbox.recv()).await, Ok(None), "every task has ended");
-    wait_until(async || !n1.peer_info(N2).connected).await;
+    assert_eq!(with_timeout("every task has ended", inbox.recv()).await, None);
+    wait_until("n1 has lost n2", async || !n1.peer_info(N2).connected).await;
     assert!(!n1.peers.send(N2, "lost".into()));
     assert_eq!(n1.peer_info(N2).send_failures, 1);
 
@@ -122,7 +123,7 @@ async fn oversized_frame_closes_link() {
     let _ = socket.send(Message::binary(vec![0; MAX_PAYLOAD_BYTES + 1])).await;
     // Reading responds to pings, so only the oversized frame can close this link.
     let read_until_closed = async { while let Some(Ok(_)) = socket.next().await {} };
-    tokio::time::timeout(TIMEOUT, read_until_closed).await.unwrap();
+    with_timeout("the link closes", read_until_closed).await;
     assert!(!n1.peer_info(N2).connected && n1.inbox.try_recv().is_err());
 }
 
@@ -135,7 +136,7 @@ async fn keepalive_closes_dead_link_but_not_idle_link() {
     wait_for_links(&n1, &idle_peer).await;
     let idle_link = n1.peers.shared.table().link_to(n3).unwrap();
     let _dead = fixture.open_raw_link(&n1).await;
-    wait_until(async || !n1.peer_info(N2).connected).await;
+    wait_until("the dead link is closed", async || !n1.peer_info(N2).connected).await;
     assert!(Arc::ptr_eq(&idle_link, &n1.peers.shared.table().link_to(n3).unwrap()));
 }
 
@@ -208,8 +209,9 @@ async fn hellos_and_pings_carry_clock_readings() {
     let ping = postcard::to_allocvec(&(PingHeader::default(), future_reading)).unwrap();
     sockets[1].send(Message::Ping(ping.into())).await.unwrap();
     // The first review accepts readings of any age, so wait until both have arrived.
-    while !matches!(futures_util::StreamExt::next(&mut sockets[1]).await.unwrap().unwrap(), Message::Pong(_)) {}
-    wait_until(async || n1.peer_info(n3).connected).await;
+    wait_until("the pong arrives", async || matches!(sockets[1].next().await.unwrap().unwrap(), Message::Pong(_)))
+        .await;
+    wait_until("n3 is connected", async || n1.peer_info(n3).connected).await;
 
     let mut clock = crate::os::clock::Clock::since_epoch(0);
     n1.peers.sync_clock(&mut clock, &[N1, N2, n3], WallTime(0), WallTime::default);

@@ -11,6 +11,7 @@ use std::path::{Path, PathBuf};
 use std::process::{self, Stdio};
 use std::time::Duration;
 
+use quorumscope_harness::asynchronous::{wait_until, with_timeout};
 use quorumscope_harness::process::{Process, Signal};
 use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc;
@@ -152,9 +153,12 @@ impl History {
     async fn wait_for(&mut self, index: usize, version: u32, outcome: Outcome, count: usize) {
         let prefix = format!("n{}v{version}", index + 1);
         let is_match = |(actual, job): &&(Outcome, String)| *actual == outcome && job.starts_with(&prefix);
-        while self.acknowledged.iter().filter(is_match).count() < count {
-            self.acknowledged.push(self.lines.recv().await.flatten().expect("a node has failed"));
-        }
+        with_timeout(&format!("{count} jobs of {prefix} are {outcome:?}"), async {
+            while self.acknowledged.iter().filter(is_match).count() < count {
+                self.acknowledged.push(self.lines.recv().await.flatten().expect("a node has failed"));
+            }
+        })
+        .await;
     }
 
     fn assert_consistent_with(&self, jobs: &[String], urgent: &[String]) {
@@ -205,9 +209,7 @@ async fn rolling_upgrade_keeps_commands(protocol: ProtocolKind) {
         } else {
             std::fs::write(launch(index, 1).dir.join("shut-down"), []).unwrap();
         }
-        while processes[index].exit_status().is_none() {
-            sleep(COMMAND_INTERVAL).await;
-        }
+        wait_until("the old version exits", async || processes[index].exit_status().is_some()).await;
         processes[index] = launch(index, 2).spawn(&listeners[index], sender.clone());
         history.wait_for(index, 2, Outcome::Queued, 5).await;
     }
@@ -220,7 +222,7 @@ async fn rolling_upgrade_keeps_commands(protocol: ProtocolKind) {
 
     // After a restart, every node's state matches all acknowledgements.
     drop((processes, sender));
-    while let Some(line) = history.lines.recv().await {
+    while let Some(line) = with_timeout("the output ends", history.lines.recv()).await {
         history.acknowledged.push(line.expect("a node has failed"));
     }
     let mut restarted = Vec::new();

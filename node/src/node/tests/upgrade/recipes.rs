@@ -75,7 +75,7 @@ where
         upgraded.push(node);
     }
     for node in &upgraded {
-        wait_for_status(node, |status| status.version == Some(2)).await;
+        wait_for_status(node, "runs version 2", |status| status.version == Some(2)).await;
     }
     (cluster, upgraded)
 }
@@ -184,7 +184,8 @@ async fn field_is_removed() {
         assert_eq!(nodes[0].read(|queue| queue.done.len()).await, Ok(0));
 
         let upgrade_index = nodes[0].connection.verification.borrow().agreement.last_upgrade_index();
-        wait_for_status(&nodes[0], |status| status.snapshot_index >= upgrade_index).await;
+        wait_for_status(&nodes[0], "has a snapshot of version 2", |status| status.snapshot_index >= upgrade_index)
+            .await;
         nodes.remove(0).shutdown().await;
         let third_release = cluster.restart_as(0, WithoutField::default).await.unwrap();
         assert_eq!(third_release.read(|queue| queue.jobs.clone()).await, Ok(all_jobs(protocol)));

@@ -3,6 +3,7 @@
 use std::sync::{Arc, Mutex};
 
 use futures_util::future::join_all;
+use quorumscope_harness::asynchronous::with_timeout;
 use serde::{Deserialize, Serialize};
 
 use crate::ProtocolKind::{self, Pbft, Raft};
@@ -156,7 +157,8 @@ async fn failed_rehearsal_is_repeated_after_repair() {
     cluster.node(0).propose(0).await.unwrap();
     let node = cluster.restart_as(0, New::<PANICS_AT_ZERO>::default).await.unwrap();
     assert_eq!(node.propose(0).await.unwrap().output, 0);
-    wait_for_status(&node, |status| status.version == Some(2) && status.upgrade_error.is_none()).await;
+    wait_for_status(&node, "runs version 2", |status| status.version == Some(2) && status.upgrade_error.is_none())
+        .await;
 }
 
 /// The data that breaks the migration arrives after all nodes have rehearsed it.
@@ -176,7 +178,7 @@ async fn manual_activation_tests_current_state() {
         };
 
         let nodes = upgrade_all(&mut cluster, protocol).await;
-        wait_for_status(&nodes[0], |status| status.ready_version == Some(2)).await;
+        wait_for_status(&nodes[0], "is ready for version 2", |status| status.ready_version == Some(2)).await;
         nodes[0].propose(0).await.unwrap();
         let result = activate(&nodes).await;
         assert!(matches!(result, Err(RequestError::Rejected(Rejection::Upgrade(_)))), "{result:?}");
@@ -195,7 +197,8 @@ async fn manual_activation_tests_current_state() {
             }
             count as usize
         };
-        let (counts, result) = tokio::join!(join_all((0..8).map(add_jobs)), activate(&nodes));
+        let clients = with_timeout("all nodes run version 2", join_all((0..8).map(add_jobs)));
+        let (counts, result) = tokio::join!(clients, activate(&nodes));
         assert_eq!(result, Ok(true));
         assert_eq!(nodes[2].read(|queue| queue.pending.len()).await, Ok(counts.iter().sum()));
     }
@@ -211,10 +214,10 @@ async fn forgetful_conversion_loses_no_command() {
             cluster.config_mut(index).node.manual_activation = true;
         }
         let nodes = upgrade_all::<New<TO_OLD_FORGETS>>(&mut cluster, protocol).await;
-        wait_for_status(&nodes[0], |status| status.ready_version == Some(2)).await;
+        wait_for_status(&nodes[0], "is ready for version 2", |status| status.ready_version == Some(2)).await;
         let index = nodes[0].propose(7).await.unwrap().index;
         // The response can arrive before this node reports the entry as applied, and a snapshot would then omit it.
-        wait_for_status(&nodes[0], |status| status.applied_index >= index).await;
+        wait_for_status(&nodes[0], "has applied the job", |status| status.applied_index >= index).await;
         if protocol.is_byzantine() {
             assert_eq!(nodes[1].activate_version().await, Ok(false));
         } else {
@@ -297,11 +300,11 @@ async fn shared_state_is_migrated_after_repair() {
     }
     let shared = Shared::<NOTHING>::default();
     let node = cluster.restart_as(0, || shared.clone()).await.unwrap();
-    let status = wait_for_status(&node, |status| status.upgrade_error.is_some()).await;
+    let status = wait_for_status(&node, "reports the failed rehearsal", |status| status.upgrade_error.is_some()).await;
     assert!(status.upgrade_error.unwrap().contains("leaves 1 of the 2 records at `.jobs`"));
     assert_eq!(shared.0.lock().unwrap().jobs, [5, 9]);
     node.propose(9).await.unwrap();
-    wait_for_status(&node, |status| status.version == Some(2)).await;
+    wait_for_status(&node, "runs version 2", |status| status.version == Some(2)).await;
     assert_eq!(shared.0.lock().unwrap().jobs, [13]);
 }
 

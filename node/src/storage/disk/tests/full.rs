@@ -4,6 +4,7 @@ use quorumscope_core::protocols::raft::HardState;
 use quorumscope_core::snapshot::{LogBase, Spool as _, SpoolStatus};
 use quorumscope_core::storage::Write;
 use quorumscope_core::types::LogIndex;
+use quorumscope_harness::wait_until;
 
 use super::simulated::WriteOutcome;
 use super::world::{CrashDepth, StoreHarness};
@@ -255,18 +256,14 @@ fn oversized_received_snapshot_does_not_block_log() {
         let state = vec![7_u8; 300 * BLOCK_BYTES];
         let file = harness.store.disk().create(&received.snapshot.unwrap().meta, state.len() as u64).unwrap();
         assert!(file.try_append(state.into()));
-        while matches!(file.status(), SpoolStatus::Writing) {
-            std::thread::yield_now();
-        }
+        wait_until("the file is complete or fills the disk", || !matches!(file.status(), SpoolStatus::Writing));
         assert_eq!(matches!(file.status(), SpoolStatus::DiskFull), !compresses);
         append_value(&mut harness, VALUE_BYTES);
 
         // The transfer completes once the disk has space.
         harness.dir.process().sim_disk.capacity *= 4;
         harness.maintain().unwrap();
-        while matches!(file.status(), SpoolStatus::DiskFull) {
-            std::thread::yield_now();
-        }
+        wait_until("the transfer ends", || !matches!(file.status(), SpoolStatus::DiskFull));
         assert!(matches!(file.status(), SpoolStatus::Complete(_)));
     }
 }

@@ -8,6 +8,7 @@ use quorumscope_core::protocols::raft::HardState;
 use quorumscope_core::snapshot::{Blob, LogBase, Snapshot, Spool as _, SpoolFile, SpoolStatus};
 use quorumscope_core::storage::Write;
 use quorumscope_core::types::{LogIndex, Term};
+use quorumscope_harness::{eventually, wait_until};
 
 use super::{empty_write, formatted_image, snapshot_write, test_settings};
 use crate::storage::disk::DiskStore;
@@ -46,10 +47,8 @@ fn staged_snapshot_write(store: &DiskStore<HardState>, index: u64) -> (Write<Har
 fn read_in_chunks(data: &Blob, chunk_bytes: u32) -> Vec<u8> {
     let mut bytes = Vec::new();
     while bytes.len() < data.len() {
-        match data.try_read_chunk(bytes.len() as u64, chunk_bytes) {
-            Some(part) => bytes.extend_from_slice(&part),
-            None => std::thread::yield_now(),
-        }
+        let part = eventually("the part is cached", || data.try_read_chunk(bytes.len() as u64, chunk_bytes));
+        bytes.extend_from_slice(&part);
     }
     bytes
 }
@@ -88,9 +87,7 @@ fn received_or_recovered_snapshot_can_release_memory() {
 
 fn spool_chunks(file: &dyn SpoolFile, bytes: &[u8]) {
     for chunk in bytes.chunks(300_000) {
-        while !file.try_append(chunk.to_vec().into()) {
-            std::thread::yield_now();
-        }
+        wait_until("the file accepts the chunk", || file.try_append(chunk.to_vec().into()));
     }
 }
 
@@ -116,13 +113,11 @@ fn spooled_snapshot_is_written_once_and_recovered() {
 
     let file = store.disk().create(&meta, state.len() as u64).unwrap();
     spool_chunks(&*file, &state);
-    let data = loop {
-        match file.status() {
-            SpoolStatus::Writing => std::thread::yield_now(),
-            SpoolStatus::Complete(data) => break data,
-            SpoolStatus::DiskFull | SpoolStatus::Failed => panic!("the file is not written"),
-        }
-    };
+    let data = eventually("the file is complete", || match file.status() {
+        SpoolStatus::Writing => None,
+        SpoolStatus::Complete(data) => Some(data),
+        SpoolStatus::DiskFull | SpoolStatus::Failed => panic!("the file is not written"),
+    });
     assert_eq!(data.in_memory(), None);
 
     // The write references the spooled file instead of creating another.
@@ -140,13 +135,9 @@ fn abandoned_spool_file_is_deleted() {
     let (write, _) = received_snapshot_write(5, vec![1]);
     let file = store.disk().create(&write.snapshot.unwrap().meta, 1 << 20).unwrap();
     spool_chunks(&*file, &[1; 700_000]);
-    while snapshot_files(dir.path()).is_empty() {
-        std::thread::yield_now();
-    }
+    wait_until("the file exists", || !snapshot_files(dir.path()).is_empty());
     drop(file);
-    while !snapshot_files(dir.path()).is_empty() {
-        std::thread::yield_now();
-    }
+    wait_until("the file is deleted", || snapshot_files(dir.path()).is_empty());
     store.write(&[empty_write()]).unwrap();
 }
 

@@ -27,7 +27,10 @@ const QUIET_PERIOD: Duration = Duration::from_millis(700);
 async fn agent_messages_pause_while_disk_is_full() {
     let nodes = Nodes::start(federated(1), |_| {}).await;
     let request_until_success = async |line, body: &str| {
-        eventually(async || Some(nodes.request(0, line, body).await).filter(|response| response.status < 300)).await
+        eventually(&format!("`{line}` succeeds"), async || {
+            Some(nodes.request(0, line, body).await).filter(|response| response.status < 300)
+        })
+        .await
     };
 
     // Start the agent and send it a first request.
@@ -43,7 +46,10 @@ async fn agent_messages_pause_while_disk_is_full() {
         value.parse::<u64>().unwrap()
     };
     let initial_index = data_commit_index().await;
-    eventually(async || (data_commit_index().await > initial_index + MIN_NEW_COMMITS).then_some(())).await;
+    eventually("the agent's messages commit", async || {
+        (data_commit_index().await > initial_index + MIN_NEW_COMMITS).then_some(())
+    })
+    .await;
 
     // Commits stop while the disk is full.
     request_until_success("PUT /faults", r#"{"disk_full":true}"#).await;
@@ -52,11 +58,14 @@ async fn agent_messages_pause_while_disk_is_full() {
         tokio::time::sleep(QUIET_PERIOD).await;
         Some(data_commit_index().await).filter(|after| *after == before)
     };
-    let paused_index = eventually(stable_index).await;
+    let paused_index = eventually("the commits stop", stable_index).await;
 
     // Commits resume once there is space again.
     request_until_success("PUT /faults", "{}").await;
-    eventually(async || (data_commit_index().await > paused_index + MIN_NEW_COMMITS).then_some(())).await;
+    eventually("the commits resume", async || {
+        (data_commit_index().await > paused_index + MIN_NEW_COMMITS).then_some(())
+    })
+    .await;
 }
 
 /// Writing calls, program uploads and new agents are rejected; reading calls and agent deletion still work.

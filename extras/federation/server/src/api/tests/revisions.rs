@@ -42,8 +42,10 @@ async fn upgraded_shard_reports_expiry_after_move() {
         .await
         .unwrap();
     let is_moved = |(group, _): &(GroupId, _)| *group == GroupId::Shard(1);
-    let (_, item) =
-        eventually(async || node.get(Scope::Sharded, "abc".into(), deadline).await.ok().filter(is_moved)).await;
+    let (_, item) = eventually("the key has moved", async || {
+        node.get(Scope::Sharded, "abc".into(), deadline).await.ok().filter(is_moved)
+    })
+    .await;
 
     // The key keeps its TTL in the new group.
     node.barrier(Scope::Sharded, deadline).await.unwrap();
@@ -66,7 +68,7 @@ async fn upgraded_shard_reports_expiry_after_move() {
     let is_format_raised = |groups: &Vec<shards::GroupStatus>| {
         groups.iter().all(|group| group.reading.disk.usage().format == NEWEST_FORMAT)
     };
-    eventually(async || node.status().await.ok().filter(is_format_raised)).await;
+    eventually("the format is raised", async || node.status().await.ok().filter(is_format_raised)).await;
 }
 
 /// The barrier is polled only once, so a group that it would query after another one never sees a read.
@@ -82,7 +84,7 @@ async fn barrier_queries_all_shards_at_once() {
     let mut barrier = std::pin::pin!(node.barrier(Scope::Sharded, deadline));
     assert!(futures_util::FutureExt::now_or_never(barrier.as_mut()).is_none());
     let has_served_both_barriers = |group: &&shards::GroupStatus| group.reading.observation.counters.reads == 2;
-    eventually(async || {
+    eventually("all groups have served both barriers", async || {
         (node.status().await.unwrap().iter().filter(has_served_both_barriers).count() == 4).then_some(())
     })
     .await;

@@ -79,7 +79,7 @@ async fn shards_keep_old_format_until_upgraded() {
 
     // Now the upgrade succeeds, and watches and conditional writes work in the new format.
     assert_eq!(nodes.request(0, "POST /raft/format", upgrade).await.status, 200);
-    eventually(async || (current_format(&nodes).await == 17).then_some(())).await;
+    eventually("the format is raised", async || (current_format(&nodes).await == 17).then_some(())).await;
     let mut watch = client.watch("", None).await.unwrap();
     client.set_if("b", "2", None, Condition::Absent).await.unwrap();
     assert_eq!(watch.next().await.unwrap().key, "b");
