@@ -163,6 +163,10 @@ async fn check_run(seed: u64) {
     for (index, link) in links.iter().enumerate().take(node_count) {
         cluster.config_mut(index).relay =
             Some(Relay::new(format!("ws://{}{PEER_PATH}", link.address), test_tokens().node));
+        // With the default timeout, so many clusters can keep a loaded machine from completing an election.
+        let consensus = &mut cluster.config_mut(index).consensus;
+        consensus.election_timeout = Some(Duration::from_secs(2));
+        consensus.heartbeat = Some(Duration::from_millis(200));
         cluster.restart(index).await.unwrap();
     }
 
