@@ -91,7 +91,7 @@ async function audit(options) {
   const shadowRoots = [...document.querySelectorAll("*")].map((element) => element.shadowRoot).filter(Boolean);
   for (const root of [document, ...shadowRoots]) root.adoptedStyleSheets.push(sheet);
   try {
-    return await window.axe.run({ resultTypes: ["violations"], ...options });
+    return (await window.axe.run({ resultTypes: ["violations"], ...options })).violations;
   } finally {
     sheet.disabled = true;
   }
@@ -102,8 +102,9 @@ async function audit(options) {
  * `options` go to `axe.run`.
  */
 export async function axe(page, impacts, options = {}) {
-  if (!(await page.evaluate(() => "axe" in window))) await page.evaluate(tool("axe-core").source);
-  const { violations } = await page.evaluate(audit, options);
+  if (!(await page.evaluate(() => "axe" in window)))
+    await page.evaluate(await readFile(tool.resolve("axe-core/axe.min.js"), "utf8"));
+  const violations = await page.evaluate(audit, options);
   const selected = violations.filter(({ impact }) => !impacts || impacts.includes(impact));
   return selected.flatMap(({ id, nodes }) => nodes.map((node) => `${id}: ${node.html.slice(0, 160)}`));
 }
