@@ -3,7 +3,7 @@
 import { fileURLToPath } from "node:url";
 import { compile } from "svelte/compiler";
 import { expect, tool } from "../../../../tests/browser/fixtures.mjs";
-import { events, test, work } from "./pages.mjs";
+import { events, show, test, work } from "./pages.mjs";
 
 const SVELTE = `<script>let nodes = $state(3);</script>
   <quorum-scope {nodes} {captions} autoplay start={0} speed={50} onqs-caption={() => (nodes = 5)}></quorum-scope>`;
@@ -31,17 +31,20 @@ const APPLICATIONS = {
     window.unmount = () => unmount(app);`,
 };
 
-for (const [name, application] of Object.entries(APPLICATIONS)) {
-  test(`a figure works in ${name}`, async ({ page, visit }) => {
-    const contents = `const captions = [{ at: 100, text: "Look." }];\n${application}`;
-    const stdin = { contents, loader: "jsx", resolveDir: fileURLToPath(new URL(".", import.meta.url)) };
-    const { outputFiles } = await tool("esbuild").build({ stdin, bundle: true, minify: true, write: false });
-    await visit('<div id="target"></div>');
-    await page.addScriptTag({ content: outputFiles[0].text });
-    expect((await events(page, "ready", 2)).map(({ nodes }) => nodes.length)).toEqual([3, 5]);
-    const figure = await page.$("quorum-scope");
-    await page.evaluate(() => unmount());
-    expect(await work(page)).toBe(0);
-    expect(await figure.evaluate(({ state }) => state)).toBe("idle");
-  });
-}
+test("a figure works in each framework", async ({ page, visit }) => {
+  await visit("");
+  for (const [name, application] of Object.entries(APPLICATIONS)) {
+    await test.step(`a figure works in ${name}`, async () => {
+      const contents = `const captions = [{ at: 100, text: "Look." }];\n${application}`;
+      const stdin = { contents, loader: "jsx", resolveDir: fileURLToPath(new URL(".", import.meta.url)) };
+      const { outputFiles } = await tool("esbuild").build({ stdin, bundle: true, minify: true, write: false });
+      await show(page, '<div id="target"></div>');
+      await page.addScriptTag({ content: outputFiles[0].text });
+      expect((await events(page, "ready", 2)).map(({ nodes }) => nodes.length)).toEqual([3, 5]);
+      const figure = await page.$("quorum-scope");
+      await page.evaluate(() => unmount());
+      expect(await work(page)).toBe(0);
+      expect(await figure.evaluate(({ state }) => state)).toBe("idle");
+    });
+  }
+});

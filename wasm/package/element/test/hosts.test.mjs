@@ -5,9 +5,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { DIST, axe, expect, requireOptimisedPage } from "../../../../tests/browser/fixtures.mjs";
-import { LOADER, SCENARIO, documentOf, escaped, events, figureWith, test, work } from "./pages.mjs";
+import { GAP, LOADER, SCENARIO, documentOf, escaped, events, figureWith, show, test, work } from "./pages.mjs";
 
-const GAP = '<div style="height: 3000px"></div>';
 const BLOCK = `#: quorum-scope nodes=5 label="Five nodes"\n${SCENARIO}`;
 const policy = (scripts) =>
   `<meta http-equiv="Content-Security-Policy" content="default-src 'self'; script-src ${scripts}">${LOADER}`;
@@ -37,113 +36,121 @@ test("loading and playing an element and a code block causes no layout shift", a
   expect(await page.evaluate(() => waitFrames(3).then(() => seen.shift))).toBe(0);
 });
 
-test("figures are added and removed with dynamically inserted code blocks", async ({ page, visit }) => {
-  await visit('<pre>nodes = 5</pre><div id="content"></div>');
-  const show = (html) => page.evaluate((html) => (content.innerHTML = html), html);
-  const lines = BLOCK.split("\n").map((line) => `<span class="token-line">${escaped(line) || "\n"}<br></span>`);
-  await show(`<div class="language-toml"><pre><code>${lines.join("")}</code></pre></div>`);
-  expect((await events(page, "ready"))[0].nodes.length).toBe(5);
-  const received = await page.evaluate(() => [content.firstChild.source, content.firstChild.label]);
-  expect(received).toEqual([BLOCK, "Five nodes"]);
-  await expect(page.locator(".language-toml")).toBeVisible();
-  await show(
-    '<div class="language-toml"><pre><code>#: quorum-scope protocol=pbft panels="round votes"\n</code></pre></div>',
-  );
-  await page.locator("quorum-scope text", { hasText: "pre-prepare" }).first().waitFor();
-  await expect(page.locator(".language-toml"), "a block without a scenario is not shown").toBeHidden();
-  await page.evaluate(() => content.lastChild.remove());
-  await expect(page.locator("quorum-scope")).toHaveCount(0);
-
-  await show("<pre>#: quorum-scope onclick=alert(1)</pre>");
-  expect((await events(page, "error"))[0].message).toMatch(/Unknown option "onclick"/);
-  await expect(page.locator("[onclick]")).toHaveCount(0);
-  await show("<pre>#: quorum-scope scenario=split-brain page=javascript:alert(1)</pre>");
-  await page.locator("#open").waitFor({ state: "attached" });
-  expect(await page.getAttribute("#open", "href")).toBe(null);
-});
-
-test("a figure captures keys until Escape, and steals neither focus nor wheel events", async ({ page, visit }) => {
-  await visit(figureWith('start="500ms" speed="0.01"') + GAP);
-  await events(page, "ready");
-  expect(await page.evaluate(() => document.activeElement.tagName)).toBe("BODY");
-  await page.keyboard.press("Tab");
-  await page.evaluate(() => {
-    window.heard = [];
-    for (const type of ["keydown", "keypress", "keyup"]) document.addEventListener(type, ({ key }) => heard.push(key));
+test("a figure fits into its host page", async ({ page, visit }) => {
+  await test.step("a figure captures keys until Escape, and steals neither focus nor wheel events", async () => {
+    await visit(figureWith('start="500ms" speed="0.01"') + GAP);
+    await events(page, "ready");
+    expect(await page.evaluate(() => document.activeElement.tagName)).toBe("BODY");
+    await page.keyboard.press("Tab");
+    await page.evaluate(() => {
+      window.heard = [];
+      for (const type of ["keydown", "keypress", "keyup"])
+        document.addEventListener(type, ({ key }) => heard.push(key));
+    });
+    for (const key of ["s", "/", "ArrowRight"]) await page.keyboard.press(key);
+    await page.waitForFunction(() => figure.time === 550);
+    for (const key of ["Tab", "Tab", "Tab", "Enter"]) await page.keyboard.press(key);
+    await page.locator('[aria-label^="Restart n1"]:focus').waitFor();
+    expect(await page.evaluate(() => heard)).toEqual([]);
+    for (const key of ["Escape", "n"]) await page.keyboard.press(key);
+    expect(await page.evaluate(() => heard.includes("n"))).toBeTruthy();
+    await page.hover("#slider");
+    await page.mouse.wheel(0, 200);
+    await page.waitForFunction(() => scrollY > 0);
   });
-  for (const key of ["s", "/", "ArrowRight"]) await page.keyboard.press(key);
-  await page.waitForFunction(() => figure.time === 550);
-  for (const key of ["Tab", "Tab", "Tab", "Enter"]) await page.keyboard.press(key);
-  await page.locator('[aria-label^="Restart n1"]:focus').waitFor();
-  expect(await page.evaluate(() => heard)).toEqual([]);
-  for (const key of ["Escape", "n"]) await page.keyboard.press(key);
-  expect(await page.evaluate(() => heard.includes("n"))).toBeTruthy();
-  await page.hover("#slider");
-  await page.mouse.wheel(0, 200);
-  await page.waitForFunction(() => scrollY > 0);
-});
 
-test("a figure follows the page's theme, and passes axe in both themes", async ({ page, visit }) => {
-  await visit('<quorum-scope scenario="split-brain" panels="ring log"></quorum-scope>');
-  await events(page, "ready");
-  await page.locator('.frame[style*="light"]').waitFor();
-  expect(await axe(page)).toEqual([]);
-  await page.setViewportSize({ width: 360, height: 800 });
-  await page.evaluate(() => document.body.setAttribute("style", "background: black; color: oklch(0.9 0.01 250)"));
-  await page.locator('.frame[style*="dark"]').waitFor();
-  await page.evaluate(() => waitFrames(3));
-  expect(await axe(page)).toEqual([]);
-});
+  await test.step("figures are added and removed with dynamically inserted code blocks", async () => {
+    await show(page, '<pre>nodes = 5</pre><div id="content"></div>');
+    const insert = (html) => page.evaluate((html) => (content.innerHTML = html), html);
+    const lines = BLOCK.split("\n").map((line) => `<span class="token-line">${escaped(line) || "\n"}<br></span>`);
+    await insert(`<div class="language-toml"><pre><code>${lines.join("")}</code></pre></div>`);
+    expect((await events(page, "ready"))[0].nodes.length).toBe(5);
+    const received = await page.evaluate(() => [content.firstChild.source, content.firstChild.label]);
+    expect(received).toEqual([BLOCK, "Five nodes"]);
+    await expect(page.locator(".language-toml")).toBeVisible();
+    await insert(
+      '<div class="language-toml"><pre><code>#: quorum-scope protocol=pbft panels="round votes"\n</code></pre></div>',
+    );
+    await page.locator("quorum-scope text", { hasText: "pre-prepare" }).first().waitFor();
+    await expect(page.locator(".language-toml"), "a block without a scenario is not shown").toBeHidden();
+    await page.evaluate(() => content.lastChild.remove());
+    await expect(page.locator("quorum-scope")).toHaveCount(0);
 
-test("a moved figure keeps its state, and a removed one leaks no memory", async ({ page, visit }) => {
-  await visit("");
-  const { kept, sizes } = await page.evaluate(async () => {
-    const result = { kept: true, sizes: [] };
-    window.removed = [];
-    for (let round = 0; round < 16; round++) {
-      const figure = Quorumscope.create(document.body, { scenario: "split-brain", autoplay: true });
-      await figure.seek("1.5s");
-      document.body.prepend(figure);
-      await waitFrames(2);
-      result.kept &&= figure.time >= 1500;
-      await figure.seek("60s");
-      await figure.play();
-      figure.remove();
-      removed.push(new WeakRef(figure));
-      result.sizes.push([...seen.memories][0].buffer.byteLength);
-    }
-    return result;
+    await insert("<pre>#: quorum-scope onclick=alert(1)</pre>");
+    expect((await events(page, "error"))[0].message).toMatch(/Unknown option "onclick"/);
+    await expect(page.locator("[onclick]")).toHaveCount(0);
+    await insert("<pre>#: quorum-scope scenario=split-brain page=javascript:alert(1)</pre>");
+    await page.locator("#open").waitFor({ state: "attached" });
+    expect(await page.getAttribute("#open", "href")).toBe(null);
   });
-  expect(kept).toBeTruthy();
-  expect(sizes.at(-1), `the engine reuses its memory: ${sizes}`).toBeLessThan(1.5 * sizes[1]);
-  expect(await work(page)).toBe(0);
-  await page.requestGC();
-  expect(await page.evaluate(() => removed.filter((figure) => figure.deref()).length)).toBe(0);
+
+  await test.step("a figure follows the page's theme, and passes axe in both themes", async () => {
+    await show(page, '<quorum-scope scenario="split-brain" panels="ring log"></quorum-scope>');
+    await events(page, "ready");
+    await page.locator('.frame[style*="light"]').waitFor();
+    expect(await axe(page)).toEqual([]);
+    await page.setViewportSize({ width: 360, height: 800 });
+    await page.evaluate(() => document.body.setAttribute("style", "background: black; color: oklch(0.9 0.01 250)"));
+    await page.locator('.frame[style*="dark"]').waitFor();
+    await page.evaluate(() => waitFrames(3));
+    expect(await axe(page)).toEqual([]);
+  });
 });
 
-test("twenty figures share one engine, use under 150 MB, and are idle off screen", async ({ page, visit }) => {
-  const one = '<quorum-scope scenario="split-brain" autoplay loop pause-at="none"></quorum-scope>';
-  await visit(one.repeat(20) + GAP);
-  const figures = await page.locator("quorum-scope").all();
-  await events(page, "play");
-  // A figure out of view starts in advance, for printing, but its clock waits.
-  await events(page, "ready", 20);
-  expect(await figures[5].evaluate(({ time }) => time)).toBe(await figures[19].evaluate(({ time }) => time));
-  for (const figure of figures) {
-    await figure.evaluate((figure) => figure.scrollIntoView());
-    await figure.evaluate((figure) => figure.seek("1.7s"));
-  }
-  await expect.poll(() => work(page)).toBeGreaterThan(0);
-  await page.evaluate(() => scrollBy(0, 2000));
-  expect(await work(page)).toBe(0);
+test("figures use little memory", async ({ page, visit }) => {
+  // This step comes first, because memory that earlier figures have freed would hide a leak.
+  await test.step("a moved figure keeps its state, and a removed one leaks no memory", async () => {
+    await visit("");
+    const { kept, sizes } = await page.evaluate(async () => {
+      const result = { kept: true, sizes: [] };
+      window.removed = [];
+      for (let round = 0; round < 16; round++) {
+        const figure = Quorumscope.create(document.body, { scenario: "split-brain", autoplay: true });
+        await figure.seek("1.5s");
+        document.body.prepend(figure);
+        await waitFrames(2);
+        result.kept &&= figure.time >= 1500;
+        await figure.seek("60s");
+        await figure.play();
+        figure.remove();
+        removed.push(new WeakRef(figure));
+        result.sizes.push([...seen.memories][0].buffer.byteLength);
+      }
+      return result;
+    });
+    expect(kept).toBeTruthy();
+    expect(sizes.at(-1), `the engine reuses its memory: ${sizes}`).toBeLessThan(1.5 * sizes[1]);
+    expect(await work(page)).toBe(0);
+    await page.requestGC();
+    expect(await page.evaluate(() => removed.filter((figure) => figure.deref()).length)).toBe(0);
+  });
 
-  const engines = await page.evaluate(() => [...seen.memories].map(({ buffer }) => buffer.byteLength));
-  expect(engines.length).toBe(1);
-  await page.requestGC();
-  const heap = await (await page.context().newCDPSession(page)).send("Runtime.getHeapUsage");
-  const bytes = engines[0] + heap.totalSize + (heap.embedderHeapUsedSize ?? 0);
-  console.log(`twenty figures: ${bytes} bytes in the wasm, JavaScript and DOM heaps`);
-  expect(bytes).toBeLessThan(150e6);
+  await test.step("twenty figures share one engine, use under 150 MB, and are idle off screen", async () => {
+    const one = '<quorum-scope scenario="split-brain" autoplay loop pause-at="none"></quorum-scope>';
+    await show(page, one.repeat(20) + GAP);
+    const figures = await page.locator("quorum-scope").all();
+    await events(page, "play");
+    // A figure out of view starts in advance, for printing, but its clock waits.
+    await events(page, "ready", 20);
+    expect(await figures[5].evaluate(({ time }) => time)).toBe(await figures[19].evaluate(({ time }) => time));
+    await page.locator("quorum-scope").evaluateAll(async (figures) => {
+      for (const figure of figures) {
+        figure.scrollIntoView();
+        await Promise.all([figure.seek("1.7s"), waitFrames(1)]);
+      }
+    });
+    await expect.poll(() => work(page)).toBeGreaterThan(0);
+    await page.evaluate(() => scrollBy(0, 2000));
+    expect(await work(page)).toBe(0);
+
+    const engines = await page.evaluate(() => [...seen.memories].map(({ buffer }) => buffer.byteLength));
+    expect(engines.length).toBe(1);
+    await page.requestGC();
+    const heap = await (await page.context().newCDPSession(page)).send("Runtime.getHeapUsage");
+    const bytes = engines[0] + heap.totalSize + (heap.embedderHeapUsedSize ?? 0);
+    console.log(`twenty figures: ${bytes} bytes in the wasm, JavaScript and DOM heaps`);
+    expect(bytes).toBeLessThan(150e6);
+  });
 });
 
 test("a figure runs under a CSP that forbids inline scripts and styles", async ({ page, visit }) => {

@@ -2,27 +2,38 @@
 
 import { expect, ignoreMessages } from "../../../../tests/browser/fixtures.mjs";
 import { takeEveryAction } from "./actions.mjs";
-import { events, test } from "./pages.mjs";
+import { GAP, events, show, test } from "./pages.mjs";
 
-const GAP = '<div style="height: 5000px"></div>';
-
-for (const protocol of ["raft", "paxos", "pbft", "hotstuff", "hybrid"]) {
-  test(`a ${protocol} figure takes every action offline`, async ({ context, page, visit }) => {
-    await visit(`<quorum-scope protocol="${protocol}" end="600ms" panels="ring round board log"></quorum-scope>`);
-    await events(page, "ready");
-    await context.setOffline(true);
-    const requestCount = page.fetched.length;
-    await page.locator("quorum-scope").evaluate(takeEveryAction);
-    expect(page.fetched.length).toBe(requestCount);
-  });
-}
-
-test("the README's figure plays offline at its normal speed", async ({ context, page, visit }) => {
-  await visit('<quorum-scope scenario="split-brain"></quorum-scope>');
-  const [{ start }] = await events(page, "ready");
+test("a figure that is ready needs no network", async ({ context, page, visit }) => {
+  const figureOf = (protocol) =>
+    `<quorum-scope protocol="${protocol}" end="600ms" panels="ring round board log"></quorum-scope>`;
+  const figure = page.locator("quorum-scope");
+  await visit(figureOf("raft"));
+  await events(page, "ready");
   await context.setOffline(true);
-  await page.getByRole("button", { name: "Play from the start" }).click();
-  await page.waitForFunction((time) => document.querySelector("quorum-scope").time > time, start + 20);
+  const requestCount = page.fetched.length;
+
+  await test.step("a raft figure takes every action offline", () => figure.evaluate(takeEveryAction));
+
+  for (const protocol of ["paxos", "pbft", "hotstuff", "hybrid"]) {
+    await test.step(`a ${protocol} figure runs to its end and draws every panel offline`, async () => {
+      await show(page, figureOf(protocol));
+      expect((await events(page, "ready"))[0].protocol).toBe(protocol);
+      await figure.evaluate(async (figure) => {
+        await figure.seek(figure.end);
+        await figure.export("svg", { panels: "ring timers round board log lanes" });
+      });
+    });
+  }
+
+  await test.step("the README's figure plays offline at its normal speed", async () => {
+    await show(page, '<quorum-scope scenario="split-brain"></quorum-scope>');
+    const [{ start }] = await events(page, "ready");
+    await page.getByRole("button", { name: "Play from the start" }).click();
+    await page.waitForFunction((time) => document.querySelector("quorum-scope").time > time, start + 20);
+  });
+
+  expect(page.fetched.length).toBe(requestCount);
 });
 
 test("a failed download is reported, and the next run retries", async ({ page, visit }) => {

@@ -9,6 +9,7 @@ import { BINARY, DIST, expect, test as base } from "../../../../tests/browser/fi
 export const LOADER = '<script src="/quorum-scope.js"></script>';
 export const HEAD =
   '<meta name="viewport" content="width=device-width"><meta name="color-scheme" content="light dark">';
+export const GAP = '<div style="height: 3000px"></div>';
 export const SCENARIO = `# Text that markup likes to change: a < b && "c" -- *d*
 name = "A leader fails"
 nodes = 3
@@ -28,10 +29,15 @@ export const documentOf = (body, head = LOADER) =>
 
 /** Runs before the page's scripts. Records events, layout shifts, animation frame requests and wasm memories. */
 function observe() {
-  const seen = { events: [], shift: 0, frames: 0, memories: new Set() };
+  const seen = { events: [], targets: new WeakMap(), shift: 0, frames: 0, memories: new Set(), onEvent() {} };
   window.seen = seen;
   for (const type of "ready error play pause end caption election commit fault violation answer solved".split(" ")) {
-    addEventListener(`qs-${type}`, ({ detail }) => seen.events.push({ type, ...detail }));
+    addEventListener(`qs-${type}`, ({ detail, target }) => {
+      const event = { type, ...detail };
+      seen.events.push(event);
+      seen.targets.set(event, new WeakRef(target));
+      seen.onEvent();
+    });
   }
   const addShifts = (list) => {
     for (const { value } of list.getEntries()) seen.shift += value;
@@ -72,8 +78,8 @@ export const test = base.extend({
       return page.goto(path);
     }),
 
-  /** Prepares a page with this body by `quorumscope embed`, and opens it. */
-  visitPrepared: ({ page, site }, use) =>
+  /** Prepares a page with this body by `quorumscope embed`, serves it as /prepared.html, and returns its HTML. */
+  prepare: ({ site }, use) =>
     use((body, head = HEAD) => {
       const dir = mkdtempSync(join(tmpdir(), "quorum-scope-"));
       try {
@@ -85,9 +91,27 @@ export const test = base.extend({
       } finally {
         rmSync(dir, { recursive: true });
       }
+      return String(site.files.get("/prepared.html"));
+    }),
+
+  /** Prepares a page, and opens it. */
+  visitPrepared: ({ page, prepare }, use) =>
+    use((body, head) => {
+      prepare(body, head);
       return page.goto("/prepared.html", { waitUntil: "commit" });
     }),
 });
+
+/** Replaces the content of the open host page, and forgets the events so far. The engine stays loaded. */
+export function show(page, body) {
+  return page.evaluate((body) => {
+    // Unlike `innerHTML`, a contextual fragment runs its scripts.
+    const content = document.createRange().createContextualFragment(body);
+    document.querySelector("main").replaceChildren(document.querySelector("h1"), content);
+    scrollTo(0, 0);
+    seen.events = [];
+  }, body);
+}
 
 /** Holds the requests for `pattern`, and returns a function that releases them. */
 export async function hold(page, pattern) {
@@ -97,14 +121,31 @@ export async function hold(page, pattern) {
   return release;
 }
 
-/** Waits for `count` events of a type, and returns all of them. Fails on an unexpected error event. */
-export async function events(page, type, count = 1) {
-  for (;;) {
-    const all = await page.evaluate(() => waitFrames(1).then(() => seen.events));
-    const found = all.filter((event) => event.type === type);
-    if (found.length >= count) return found;
-    if (type !== "error") expect(all.find((event) => event.type === "error")?.message).toBe(undefined);
-  }
+/** Runs in the page. Waits for an error or for `count` events of a type, from the figures in `scope`. */
+async function waitForEvents(scope, { type, count }) {
+  const ofType = (type) =>
+    seen.events.filter((event) => {
+      return event.type === type && (scope.localName === "html" || seen.targets.get(event).deref() === scope);
+    });
+  const errors = () => (type === "error" ? [] : ofType("error").map(({ message }) => message));
+  while (ofType(type).length < count && errors().length === 0) await new Promise((resolve) => (seen.onEvent = resolve));
+  await waitFrames(1);
+  return { found: ofType(type), errors: errors() };
+}
+
+/**
+ * Waits for `count` events of a type, and returns all of them. `source` is a page, or the locator of one figure. Fails
+ * on an unexpected error event.
+ */
+export async function events(source, type, count = 1) {
+  const scope = "goto" in source ? source.locator("html") : source;
+  let result;
+  // `evaluate` has no deadline of its own.
+  await expect
+    .poll(async () => (result = await scope.evaluate(waitForEvents, { type, count })), `${count} × qs-${type}`)
+    .toBeDefined();
+  expect(result.errors).toEqual([]);
+  return result.found;
 }
 
 /** Returns the number of animation frames that the figures request during ten browser frames. */

@@ -1,6 +1,7 @@
 // Tests the pages that `quorumscope embed` has prepared: before the script, before the engine, and after both.
 
 import { axe, expect, ignoreMessages, onScreens } from "../../../../tests/browser/fixtures.mjs";
+import { coarsenFrames } from "./motion.mjs";
 import { HEAD, SCENARIO, block, events, hold, test } from "./pages.mjs";
 
 const POLICY = `<meta http-equiv="Content-Security-Policy" content="default-src 'self'; script-src 'self' 'wasm-unsafe-eval'">`;
@@ -54,14 +55,18 @@ onScreens(SCREENS, () => {
     expect(await appearance(page)).toEqual(before);
     expect(await page.evaluate(() => seen.shift)).toBe(0);
     await expect(page.getByRole("link", { name: "report" })).toHaveAttribute("href", "https://example.org/");
+    expect(
+      page.fetched.filter((path) => path.includes("films/")),
+      "no film loads without autoplay",
+    ).toEqual([]);
   });
 
-  test("nothing moves while posters arrive", async ({ page, site, visit, visitPrepared }) => {
+  test("nothing moves while posters arrive", async ({ page, prepare, visit }) => {
     await hold(page, "**/quorum-scope.js");
-    await visitPrepared([SWITCH, NAMED, "lesson=why-agree"].map(block).join(""));
+    const prepared = prepare([SWITCH, NAMED, "lesson=why-agree"].map(block).join(""));
     await visit("", "");
     // The parser gets one tag in each frame, or one picture.
-    const html = String(site.files.get("/prepared.html")).replace("<title>", '<base href="/"><title>');
+    const html = prepared.replace("<title>", '<base href="/"><title>');
     const chunks = html.match(/<svg[^>]*class="qs[ "].*?<\/svg>|[^<]+|<[^>]*>/gs);
     await page.evaluate(async (chunks) => {
       document.open();
@@ -76,11 +81,12 @@ onScreens(SCREENS, () => {
   });
 });
 
-test("clicks before the engine has loaded are carried out", async ({ page, visitPrepared }) => {
+test("clicks before the engine has loaded are carried out", async ({ context, page, visitPrepared }) => {
+  await coarsenFrames(context);
   await page.setViewportSize({ width: 800, height: 3000 });
   const release = await hold(page, "**/*.wasm");
   const releasePlayer = await hold(page, "**/quorum-scope.figure.js");
-  await visitPrepared([`\n${SCENARIO}`, "scenario=leader-election", SWITCH].map(block).join(""));
+  await visitPrepared([`speed=100\n${SCENARIO}`, "scenario=leader-election", SWITCH].map(block).join(""));
   const [played, crashed, switched] = [0, 1, 2].map((index) => page.locator("quorum-scope").nth(index));
   await page.waitForFunction(() => customElements.get("quorum-scope"));
   await crashed.locator('[data-node="n2"]:visible').click();

@@ -1,12 +1,13 @@
-// Tests the static placeholder that index.html shows until its wasm module has loaded.
+// Tests the static placeholder and the film that index.html shows until its wasm module has loaded.
 
 import { axe, expect, onScreens } from "../../../../tests/browser/fixtures.mjs";
-import { test } from "./pages.mjs";
+import { MAX_PIXELS_APART, controlClock, expectSamePicture, visibleParts } from "./motion.mjs";
+import { hold, test } from "./pages.mjs";
 
 const WIDE = { viewport: { width: 1440, height: 900 }, colorScheme: "dark" };
 const LOW = { viewport: { width: 1366, height: 650 } };
-const PHONES = [664, 844].map((height) => ({ viewport: { width: 390, height } }));
-const MOST_PIXELS_APART = 3;
+const [PHONE, TALL_PHONE] = [664, 844].map((height) => ({ viewport: { width: 390, height } }));
+const MAX_NODE_SHIFT = 3;
 
 /** Runs in the page. Returns the centre of each visible node. */
 function centres(root) {
@@ -21,30 +22,82 @@ function labelledBoxes(buttons) {
   return buttons.map((button) => [button.textContent, button.getBoundingClientRect().toJSON()]);
 }
 
-onScreens([WIDE, LOW, ...PHONES], () => {
-  test("the placeholder lines up with the running cluster", async ({ site, page }) => {
-    const html = await (await fetch(site.url)).text();
-    site.files.set("/still.html", html.replaceAll('shadowrootmode="closed"', 'shadowrootmode="open"'));
-    const held = new Promise((resolve) => page.route("**/*.wasm", resolve));
-    // films.test.mjs compares the film, which would hide the still image.
-    await page.route("**/films/*", (route) => route.fulfill({ body: "" }));
-    await page.goto("/still.html", { waitUntil: "domcontentloaded" });
-    await page.getByText("Loading the laboratory").waitFor();
-    await expect(page.locator("#not-there")).toBeHidden();
-    expect(await axe(page)).toEqual([]);
-    const still = await page.locator("#still svg:visible").evaluate(centres);
-    const buttons = await page.locator(".faults button").evaluateAll(labelledBoxes);
+/** Opens the first screen with a controlled clock, and with its pictures in open shadow roots. */
+async function openPlaceholder(site, page) {
+  const html = await (await fetch(site.url)).text();
+  site.files.set("/still.html", html.replaceAll('shadowrootmode="closed"', 'shadowrootmode="open"'));
+  await controlClock(page);
+  await page.goto("/still.html", { waitUntil: "domcontentloaded" });
+  await page.getByText("Loading the laboratory").waitFor();
+  await expect(page.locator("#not-there")).toBeHidden();
+  return {
+    nodes: await page.locator("#still svg:visible").evaluate(centres),
+    buttons: await page.locator(".faults button").evaluateAll(labelledBoxes),
+  };
+}
 
-    await (await held).continue();
-    await page.getByTestId("node-n2").waitFor();
-    await expect(page.locator("#still")).toHaveCount(0);
-    expect(await page.locator(".faults button").evaluateAll(labelledBoxes)).toEqual(buttons);
-    const running = await page.locator(".ring").evaluate(centres);
-    const apart = running.map(([x, y], node) => Math.round(Math.hypot(x - still[node][0], y - still[node][1])));
-    expect(
-      apart.length === 5 && Math.max(...apart) <= MOST_PIXELS_APART,
-      `${still.join(" ")} became ${running.join(" ")}`,
-    ).toBeTruthy();
+async function expectLinedUp(page, { nodes, buttons }) {
+  await page.getByTestId("node-n2").waitFor();
+  await expect(page.locator("#still")).toHaveCount(0);
+  expect(await page.locator(".faults button").evaluateAll(labelledBoxes)).toEqual(buttons);
+  const running = await page.locator(".ring").evaluate(centres);
+  const apart = running.map(([x, y], node) => Math.round(Math.hypot(x - nodes[node][0], y - nodes[node][1])));
+  expect(
+    apart.length === 5 && Math.max(...apart) <= MAX_NODE_SHIFT,
+    `${nodes.join(" ")} became ${running.join(" ")}`,
+  ).toBeTruthy();
+}
+
+for (const [screen, focused] of [
+  [WIDE, '[data-action="cut-network"]'],
+  [LOW, 'shell-header a:text-is("Challenges")'],
+  [PHONE, '[data-action="cut-network"]'],
+]) {
+  onScreens([screen], () => {
+    test("the first screen goes from its placeholder to its film and to the cluster", async ({ site, page }) => {
+      const releaseFilm = await hold(page, "**/films/*");
+      const release = await hold(page, "**/*.wasm");
+      const placeholder = await openPlaceholder(site, page);
+      expect(await axe(page)).toEqual([]);
+      await page.locator(focused).press("Shift");
+
+      await test.step("the first screen takes over from its film", async () => {
+        const hint = page.locator(".narration .hint:visible");
+        releaseFilm();
+        const film = page.locator("still-picture .film");
+        await film.waitFor({ state: "attached" });
+        const opening = await hint.textContent();
+        // A browser may paint the HTML before all of it has arrived.
+        await page.evaluate(() => waitFrames(2).then(() => (seen.shift = 0)));
+        await page.evaluate(() => play(9_000));
+        const caption = await hint.textContent();
+        expect(caption).not.toBe(opening);
+        const before = await film.evaluate(visibleParts);
+
+        release();
+        await expect(page.locator("#still")).toHaveCount(0);
+        await expect(hint).toHaveText(caption);
+        // The film is drawn for a range of window shapes.
+        expectSamePicture(before, await page.locator(".home .picture").evaluate(visibleParts), 3 * MAX_PIXELS_APART);
+        expect(await page.evaluate(() => seen.shift)).toBe(0);
+      });
+
+      await test.step("the placeholder lines up with the running cluster", () => expectLinedUp(page, placeholder));
+
+      await test.step(`the first screen keeps the keyboard's focus on ${focused}`, async () => {
+        await expect(page.locator(focused)).toBeFocused();
+      });
+    });
+  });
+}
+
+onScreens([TALL_PHONE], () => {
+  test("without its film, the placeholder lines up with the running cluster", async ({ site, page }) => {
+    await page.route("**/films/*", (route) => route.fulfill({ body: "" }));
+    const release = await hold(page, "**/*.wasm");
+    const placeholder = await openPlaceholder(site, page);
+    release();
+    await expectLinedUp(page, placeholder);
   });
 });
 
@@ -55,11 +108,11 @@ for (const [target, click] of Object.entries({
 })) {
   test(`a click on the placeholder's ${target} is carried out once the cluster runs`, async ({ page }) => {
     await page.setViewportSize(WIDE.viewport);
-    const held = new Promise((resolve) => page.route("**/*.wasm", resolve));
+    const release = await hold(page, "**/*.wasm");
     await page.goto("/", { waitUntil: "domcontentloaded" });
     await click(page);
     await page.getByText("Your click will be carried out").waitFor();
-    await (await held).continue();
+    release();
     await expect(page.getByTestId("node-n1")).toHaveAttribute("data-status", "crashed");
   });
 }
