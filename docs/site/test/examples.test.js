@@ -2,9 +2,9 @@
 import { execFileSync, spawnSync } from "node:child_process";
 import { existsSync, mkdirSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { expect, record, test, tool } from "../../../tests/browser/fixtures.mjs";
+import { EXTRAS, expect, record, test, tool } from "../../../tests/browser/fixtures.mjs";
 import { methods } from "../generated.js";
-import { OFFLINE_NPX, binary, blocks, documents, linkCommand, read, root } from "../sources.js";
+import { OFFLINE_NPX, binary, blocks, documents, linkCommand, list, read, root } from "../sources.js";
 
 const cwd = join(root, "target/site-examples");
 
@@ -18,6 +18,8 @@ test.beforeAll(() => {
 });
 
 const MATRIX = read("wasm/package/matrix/generators.mjs") + read("wasm/package/matrix/runtimes.mjs");
+
+const GATE = ["xtask/src/gate.rs", ...list("xtask/src/gate", ".rs")].map(read).join("");
 
 /** The Rust blocks of these pages are doctests, or Rust tests compare them with code that is compiled. */
 const RUST_GUIDES = [
@@ -63,7 +65,7 @@ function programExists(line) {
   const tarballVersion = line.match(/^npm install .*quorumscope-(\S+)\.tgz$/)?.[1];
   if (tarballVersion) return tarballVersion === JSON.parse(read("target/package/package.json")).version;
   // `./test wasm-node wasm-browser` runs these commands.
-  if (line.startsWith("wasm-pack test ")) return read("xtask/src/gate.rs").includes(`"${line}"`);
+  if (line.startsWith("wasm-pack test ")) return GATE.includes(`"${line}"`);
   const tested = line.match(/^(?:\w+=\S+ )?cargo test .*-p (quorumscope-[\w-]+)/)?.[1];
   if (tested) return read("Cargo.lock").includes(`name = "${tested}"`);
   const task = line.match(/^cargo xtask (\S+)/)?.[1];
@@ -124,6 +126,8 @@ function script({ code, language }, fixtures) {
   execFileSync(process.execPath, [`--input-type=${language === "cjs" ? "commonjs" : "module"}`], { cwd, input });
 }
 
+const isFederation = ({ file }) => ["federation.toml", "range.toml"].includes(file);
+
 const RUNNERS = {
   sh: shell,
   js: script,
@@ -134,8 +138,8 @@ const RUNNERS = {
     writeFileSync(join(cwd, file ?? "example.toml"), code);
     const isLesson = /^\[\[page\]\]$/m.test(code);
     const own = /^goals = /m.test(code) ? "challenge check" : isLesson ? "lesson" : "run";
-    const command = ["federation.toml", "range.toml"].includes(file) ? "federation run" : own;
-    // pages.test.js starts the figures, and figures.test.js checks their captions.
+    const command = isFederation({ file }) ? "federation run" : own;
+    // The site's build runs the figures, and figures.test.js checks their captions.
     if (!code.startsWith("#: quorum-scope")) quorumscope(`${command} ${file ?? "example.toml"}`);
   },
 };
@@ -143,23 +147,50 @@ const RUNNERS = {
 /** Blocks in these languages contain sample output and are not run. */
 const OUTPUT = ["", "text", "json"];
 
+/** A line with a command or an option that only an executable with the extras has. `cli/src/extras.rs` lists them. */
+const EXTRA_COMMAND =
+  /^.*\bquorumscope (?:(?:analyze|watch|trace convert|federation|agent|shards|test)(?!\S)|.* --(?:federation|shards)(?!\S)).*$/gm;
+
+const needsExtra = (example) =>
+  example.language === "sh" ? example.code.search(EXTRA_COMMAND) >= 0 : isFederation(example);
+const startsServer = (examples) => examples.some(({ code }) => / &$/m.test(code));
+
+/** Returns the examples and the commands that need no extra. The commands of a session depend on each other. */
+function withoutExtras(examples) {
+  const isSession = startsServer(examples);
+  return examples.flatMap((example) => {
+    if (example.language !== "sh") return needsExtra(example) ? [] : [example];
+    const code = example.code.replace(EXTRA_COMMAND, "");
+    return isSession || !code.trim() ? [] : [{ ...example, code }];
+  });
+}
+
+async function runExamples(path, examples, fixtures) {
+  const inSession = startsServer(examples) ? examples.filter(({ language }) => language === "sh") : [];
+  if (inSession.length > 0) session(path, inSession);
+  for (const example of examples.filter((example) => !inSession.includes(example))) {
+    expect(
+      RUNNERS[example.language],
+      `no test runs the ${example.language} block of "${example.section}"`,
+    ).toBeTruthy();
+    await RUNNERS[example.language](example, fixtures);
+  }
+}
+
 for (const path of documents()) {
   const examples = blocks(read(path)).filter(
     (block) => !OUTPUT.includes(block.language) && !isTestedElsewhere(path, block),
   );
-  if (examples.length === 0) continue;
-  test(`the examples of ${path} work`, async ({ context, site }) => {
-    const startsServer = examples.some(({ code }) => / &$/m.test(code));
-    const inSession = startsServer ? examples.filter(({ language }) => language === "sh") : [];
-    if (startsServer) session(path, inSession);
-    for (const example of examples.filter((example) => !inSession.includes(example))) {
-      expect(
-        RUNNERS[example.language],
-        `no test runs the ${example.language} block of "${example.section}"`,
-      ).toBeTruthy();
-      await RUNNERS[example.language](example, { context, site });
-    }
-  });
+  const define = (title, details, selected) => {
+    if (selected.length > 0)
+      test(title, details, ({ context, site }) => runExamples(path, selected, { context, site }));
+  };
+  if (examples.some(needsExtra)) {
+    define(`the examples of ${path} work`, EXTRAS, examples);
+    define(`the examples of ${path} that need no extra work`, {}, withoutExtras(examples));
+  } else {
+    define(`the examples of ${path} work`, {}, examples);
+  }
 }
 
 test("the JavaScript reference lists the methods that the package declares", () => {

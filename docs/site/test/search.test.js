@@ -47,17 +47,19 @@ async function firstHits(query) {
   return hits.map(({ url }) => url.replace(/\/$/, "/index.html"));
 }
 
-test("search ranks the guide to each main task first", async ({ page, server }) => {
+test("search leads from a task to its guide", async ({ page, server }) => {
   await page.goto(new URL("/docs/glossary.html", server.url).href);
-  for (const [query, guide] of MAIN_TASKS) {
-    const [first] = await page.evaluate(firstHits, query);
-    expect.soft(first, query).toBe(`/docs/${guide}.html`);
-  }
-});
 
-test("search ranks the guide to each common task among the first three hits", async ({ page, server }) => {
-  await page.goto(new URL("/docs/glossary.html", server.url).href);
-  for (const [query, guide] of TASKS) {
-    expect.soft(await page.evaluate(firstHits, query), query).toContain(`/docs/${guide}.html`);
-  }
+  await test.step("search ranks the guide to each main task first", async () => {
+    for (const [query, guide] of MAIN_TASKS) {
+      const [first] = await page.evaluate(firstHits, query);
+      expect.soft(first, query).toBe(`/docs/${guide}.html`);
+    }
+  });
+
+  await test.step("search ranks the guide to each common task among the first three hits", async () => {
+    for (const [query, guide] of TASKS) {
+      expect.soft(await page.evaluate(firstHits, query), query).toContain(`/docs/${guide}.html`);
+    }
+  });
 });
