@@ -71,8 +71,8 @@ const EXTRAS: &[Step] = &[
 
 /// Checks that take many minutes.
 const NIGHTLY: &[Step] = &[
-    Step::new("nightly-native", "the tests in the modules `nightly` pass", native::test_nightly),
     Step::new("nightly-package", "the npm package works as it ships", || test_package(Profile::Release)),
+    Step::new("nightly-native", "the tests in the modules `nightly` pass", native::test_nightly),
     Step::new("template-native", "the template passes natively", template::test_natively),
 ];
 
