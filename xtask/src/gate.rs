@@ -37,41 +37,44 @@ const ALL: &[Step] = &[
     Step::new("build", "the native tests build", native::build_tests).fatal(),
     Step::new("simulation", "the native tests in virtual time pass", native::test_simulations)
         .on(Lane::Background)
-        .after("build"),
+        .after(&["build"]),
     Step::new("doctests", "the examples in the API documentation work", native::run_doctests).on(Lane::Background),
     Step::new("wasm-node", "the wasm tests pass in Node", web::test_wasm_in_node).on(Lane::Background),
     Step::new("template", "a copy of the template passes in Node, and finds bugs", template::test_in_node)
         .on(Lane::Background),
     Step::new("nodes", "nodes, relays and the command line work", native::test_nodes),
-    Step::new("tabs", "browser tabs work as nodes in Chromium and Firefox", web::test_tabs).after("page"),
-    Step::new("package", "the npm package builds and works in Node", || test_package(Profile::Page)).after("tsc"),
+    Step::new("tabs", "browser tabs work as nodes in Chromium and Firefox", web::test_tabs).after(&["page"]),
+    Step::new("package", "the npm package builds and works in Node", || test_package(Profile::Page))
+        .after(&["page", "tsc"]),
     // The browser suites leave no core idle, so a simulation beside them would starve until its time limit.
-    Step::new("browser", "the main page works in Chromium", web::test_page).after("simulation"),
-    Step::new("element", "figures work in Chromium", web::test_element),
-    Step::new("site", "the documentation site and its examples work", web::test_site),
-    Step::new("run", "./run switches servers, resumes and reports failures", web::test_run_script),
-    Step::new("wasm-browser", "the wasm tests pass in headless Chromium", web::test_wasm_in_browser).after("wasm-node"),
+    Step::new("browser", "the main page works in Chromium", web::test_page).after(&["page", "simulation"]),
+    Step::new("element", "figures work in Chromium", web::test_element).after(&["page"]),
+    Step::new("site", "the documentation site and its examples work", web::test_site).after(&["page"]),
+    Step::new("run", "./run switches servers, resumes and reports failures", web::test_run_script).after(&["page"]),
+    Step::new("wasm-browser", "the wasm tests pass in headless Chromium", web::test_wasm_in_browser)
+        .after(&["wasm-node"]),
     Step::new("template-browser", "the template passes in headless Chromium", template::test_in_browser)
-        .after("template"),
+        .after(&["template"]),
 ];
 
 /// The builds and tests of the extras.
 const EXTRAS: &[Step] = &[
-    // This step replaces `dist/`, which the gate's steps up to `run` read.
+    // This step replaces `dist/`, which the gate's steps read.
     Step::new("extras-page", "the log viewer and the map build within their budgets", web::check_extra_pages)
         .on(Lane::Wasm)
-        .after("run"),
+        .after(&["tabs", "browser", "element", "site", "run"]),
     Step::new("extras-build", "the extras' native tests build", native::build_all_tests).fatal(),
     Step::new("extras-doctests", "the extras' doctests pass", native::run_all_doctests),
-    Step::new("extras-native", "the extras' native tests pass", native::test_extras).after("extras-page"),
-    Step::new("extras-browser", "the extras work in Chromium", web::test_extras).after("extras-page"),
+    Step::new("extras-native", "the extras' native tests pass", native::test_extras).after(&["extras-page"]),
+    Step::new("extras-browser", "the extras work in Chromium", web::test_extras).after(&["extras-page"]),
     Step::new("extras-wasm", "the federation gives the same runs in wasm", web::test_federation_in_wasm),
     Step::new("extras-bench", "the benchmarks pass clippy and their tests", test_benchmarks),
 ];
 
 /// Checks that take many minutes.
 const NIGHTLY: &[Step] = &[
-    Step::new("nightly-package", "the npm package works as it ships", || test_package(Profile::Release)),
+    Step::new("nightly-package", "the npm package works as it ships", || test_package(Profile::Release))
+        .after(&["extras-page"]),
     Step::new("nightly-native", "the tests in the modules `nightly` pass", native::test_nightly),
     Step::new("template-native", "the template passes natively", template::test_natively),
 ];
@@ -153,7 +156,7 @@ mod tests {
     fn steps_wait_only_for_earlier_steps() {
         let mut earlier = Vec::new();
         for step in every_step() {
-            assert!(step.after.is_none_or(|name| earlier.contains(&name)), "{} could wait for ever", step.name);
+            assert!(step.after.iter().all(|name| earlier.contains(name)), "{} could wait for ever", step.name);
             assert!(!earlier.contains(&step.name), "{} is defined twice", step.name);
             earlier.push(step.name);
         }

@@ -32,23 +32,23 @@ pub struct Step {
     description: &'static str,
     pub check: fn() -> Result<()>,
     pub lane: Lane,
-    /// A step of another lane that must end first, if it is part of the run.
-    pub after: Option<&'static str>,
+    /// The steps of other lanes that must end first, if they are part of the run.
+    pub after: &'static [&'static str],
     /// Whether a failure ends the run. After any other failure, the remaining steps still run.
     is_fatal: bool,
 }
 
 impl Step {
     pub const fn new(name: &'static str, description: &'static str, check: fn() -> Result<()>) -> Self {
-        Self { name, description, check, lane: Lane::Main, after: None, is_fatal: false }
+        Self { name, description, check, lane: Lane::Main, after: &[], is_fatal: false }
     }
 
     pub const fn on(self, lane: Lane) -> Self {
         Self { lane, ..self }
     }
 
-    pub const fn after(self, name: &'static str) -> Self {
-        Self { after: Some(name), ..self }
+    pub const fn after(self, names: &'static [&'static str]) -> Self {
+        Self { after: names, ..self }
     }
 
     pub const fn fatal(self) -> Self {
@@ -117,7 +117,7 @@ fn next_to_start(waiting: &[&Step], running: &[RunningStep]) -> Option<usize> {
     (0..waiting.len()).find(|&index| {
         let step = waiting[index];
         let mut ahead = running.iter().map(|current| current.step).chain(waiting[..index].iter().copied());
-        !ahead.any(|other| other.lane == step.lane || Some(other.name) == step.after)
+        !ahead.any(|other| other.lane == step.lane || step.after.contains(&other.name))
     })
 }
 
@@ -189,8 +189,8 @@ mod tests {
     fn lanes_overlap_and_steps_wait() {
         let steps = [
             script("build", "until [ -e page ]; do sleep 0.1; done; sleep 0.3; touch build"),
-            script("page", "touch page").on(Lane::Wasm).after("absent"),
-            script("tests", "[ -e build ]").on(Lane::Background).after("build"),
+            script("page", "touch page").on(Lane::Wasm).after(&["absent"]),
+            script("tests", "[ -e build ]").on(Lane::Background).after(&["build"]),
             script("nodes", "[ -e build ]"),
         ];
         let (has_passed, summary) = run_scripts(&steps, Some(Duration::from_mins(1)));
