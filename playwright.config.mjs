@@ -37,12 +37,12 @@ export default {
       fullyParallel: true,
       use: { viewport: { width: 1440, height: 900 }, colorScheme: "dark", launchOptions: SHORT_LIVED },
     }),
-    project("element", "wasm/package/element/test", { fullyParallel: true }),
+    project("element", "wasm/package/element/test", { fullyParallel: true, use: { launchOptions: SHORT_LIVED } }),
     // The pages of the extras. `./test extras` runs this project.
     project("extras", "extras", { fullyParallel: true }),
     // These tests start their own browsers. Their nodes have real timeouts, so they must not compete for the CPU.
     project("tabs", "tests/tabs", { workers: 1 }),
-    project("site", "docs/site/test"),
+    project("site", "docs/site/test", { use: { launchOptions: SHORT_LIVED } }),
     project("run", "tests/run"),
     // Some recipes record an animation frame by frame.
     project("screenshots", "tests/screenshots", { timeout: 10 * WAIT_MS }),
