@@ -31,6 +31,10 @@ const SECTIONS = {
   state: "state",
 };
 
+const LABORATORY = ".app:not(.at-home, .learning)";
+/** The only screen without a run. */
+const CHALLENGE_LIST = "main.lessons";
+
 /** Below this width a selection does not open the side panel. */
 const PHONE_WIDTH_PX = 900;
 /** Poll intervals in milliseconds. Playwright's default grows to a second, during which a playing run moves on. */
@@ -68,6 +72,16 @@ async function readState() {
     playing: document.querySelector(".app.playing") !== null,
     glossaryMarkup: html?.match(/\[\[(?!(?:step|expect|client)\]\])[^\]]*\]\]/)?.[0],
   };
+}
+
+/** Runs in the page. Resolves once the page has handled the fragment. */
+async function followFragment(fragment) {
+  // The page's own listener is older, so it runs first.
+  const handled = new Promise((resolve) => addEventListener("hashchange", resolve, { once: true }));
+  if (location.hash === fragment) dispatchEvent(new HashChangeEvent("hashchange"));
+  else location.hash = fragment;
+  await handled;
+  await window.rendered();
 }
 
 /** Runs in the page. Reads the ruler and clicks it in one task, because it changes while more of the run arrives. */
@@ -143,10 +157,54 @@ export class Laboratory {
     await this.page.goto(new URL(address, this.url).href);
   }
 
-  /** Like `visit`, and waits for the run. */
-  async open(address = "#laboratory") {
+  /** Like `visit`, and waits for the run. For tests of loading and storage; the others use `open`, which costs less. */
+  async load(address = "#laboratory") {
     await this.visit(address);
     await this.untilComputed();
+  }
+
+  /**
+   * Opens a URL or a fragment in the running page, with the side panel closed and nothing focused, and waits for the new
+   * run. Loads the page only if it is not running, or to enter or leave a live cluster.
+   *
+   * Unlike `load`, it keeps the undo history, the stored progress, the theme, and any open dialog or menu. The first
+   * screen also keeps lecture mode, and continues a run that the Laboratory has taken from it.
+   */
+  async open(address = "#laboratory") {
+    await this.#replaceRun(address);
+    await this.untilComputed();
+  }
+
+  /** Requests a run. Afterwards, the page no longer shows the previous one, or marks it with `.computing`. */
+  async #replaceRun(address) {
+    const url = new URL(address, this.url);
+    const current = new URL(this.page.url());
+    const isSamePage = url.href.split("#")[0] === current.href.split("#")[0];
+    const needsOtherSource = [url, current].some(({ hash }) => /[#&]live\b/.test(hash));
+    if (!isSamePage || needsOtherSource || !(await this.#shows(".app"))) return this.visit(address);
+
+    // Only the Laboratory marks a picture as outdated, and `settle` is only exact while it is paused.
+    if (!(await this.#shows(`${LABORATORY}:not(.playing)`))) {
+      await this.follow("#challenges");
+      await this.untilShown(CHALLENGE_LIST);
+      await this.follow(url.hash);
+      await this.untilShown(`.app:not(:has(${CHALLENGE_LIST}))`);
+      // The Laboratory may have resumed its previous run, so it needs the fragment a second time.
+      if (!(await this.#shows(LABORATORY))) return;
+    }
+    await this.closePanel();
+    await this.page.evaluate(() => document.activeElement.blur());
+    await this.follow(url.hash);
+  }
+
+  /** Changes the fragment as a link does, also to the present one. It does not wait for a run. */
+  follow(fragment) {
+    return this.page.evaluate(followFragment, fragment);
+  }
+
+  #shows(selector) {
+    const matches = (selector) => window.rendered().then(() => document.querySelector(selector) !== null);
+    return this.page.evaluate(matches, selector);
   }
 
   untilComputed() {
@@ -163,9 +221,9 @@ export class Laboratory {
     return this.untilShown(`body:not(:has(.computing)) [data-running=${id}]`);
   }
 
-  /** Opens a built-in scenario as a new visit, and shows the cluster at a time. */
+  /** Opens a built-in scenario like `open`, and shows the cluster at a time. */
   async openAt(scenario, seconds) {
-    await this.visit(`#scenario=${scenario}`);
+    await this.#replaceRun(`#scenario=${scenario}`);
     await this.untilScenario(scenario);
     await this.seek(seconds);
   }
