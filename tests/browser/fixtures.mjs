@@ -6,6 +6,7 @@ import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { DIST, ROOT, record, serve, tool } from "../../wasm/package/element/test/harness.mjs";
 import { Laboratory } from "./laboratory.mjs";
+import { untilLaidOut } from "./layout.mjs";
 import { trackRenders } from "./renders.mjs";
 import { countLoads } from "./reporter.mjs";
 
@@ -100,13 +101,30 @@ export const test = playwright.test.extend({
   siteOptions: [{}, { option: true }],
 });
 
+const screenName = ({ viewport, colorScheme = "light" }) => `${viewport.width}x${viewport.height} ${colorScheme}`;
+
 /** Defines the tests of `define(screen)` once for each screen. A screen is a set of Playwright's context options. */
 export function onScreens(screens, define) {
   for (const screen of screens) {
-    const { viewport, colorScheme = "light" } = screen;
-    test.describe(`${viewport.width}x${viewport.height} ${colorScheme}`, () => {
+    test.describe(screenName(screen), () => {
       test.use(screen);
       define(screen);
+    });
+  }
+}
+
+/**
+ * Runs `steps(screen)` once for each screen, in the same page, which keeps the last one. It changes the size and the
+ * media queries. Touch is fixed when a context is created, so a test of touch needs `onScreens`.
+ */
+export async function acrossScreens(page, screens, steps) {
+  for (const screen of screens) {
+    const { viewport, colorScheme = "light", reducedMotion = "no-preference" } = screen;
+    await test.step(screenName(screen), async () => {
+      await page.emulateMedia({ colorScheme, reducedMotion });
+      await page.setViewportSize(viewport);
+      if (page.url() !== "about:blank") await untilLaidOut(page);
+      await steps(screen);
     });
   }
 }

@@ -11,6 +11,7 @@ const { expect, test } = tool("@playwright/test");
 
 /** The test ID of the button that opens each tool. */
 const TOOLS = {
+  byHand: "open-by-hand",
   compare: "compare",
   lecture: "lecture",
   rules: "open-rules",
@@ -135,6 +136,8 @@ export class Laboratory {
     this.selectionHeading = this.inspector.locator("h2").first();
     this.values = this.selection.locator(".values").first();
     this.events = page.locator(".events");
+    this.scenarioPicker = page.getByTestId(TOOLS.scenarios);
+    this.viewMenu = page.locator("#views");
   }
 
   get isPhone() {
@@ -215,6 +218,12 @@ export class Laboratory {
     await this.openTool("scenarios");
     await this.click(this.page.locator(`#scenario-${id}`));
     await this.untilScenario(id);
+  }
+
+  /** Types a scenario's title into the picker, and chooses the first match. */
+  async searchScenario(title) {
+    await this.scenarioPicker.fill(title);
+    await this.click(this.page.getByRole("option", { name: title }).first());
   }
 
   untilScenario(id) {
