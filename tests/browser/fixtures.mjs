@@ -5,7 +5,7 @@ import { spawn } from "node:child_process";
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { DIST, ROOT, record, serve, tool } from "../../wasm/package/element/test/harness.mjs";
-import { Laboratory } from "./laboratory.mjs";
+import { Laboratory, PHONE_SIZE } from "./laboratory.mjs";
 import { untilLaidOut } from "./layout.mjs";
 import { trackRenders } from "./renders.mjs";
 import { countLoads } from "./reporter.mjs";
@@ -20,7 +20,7 @@ export const BINARY = process.env.QUORUMSCOPE_BIN ?? join(ROOT, "target/debug/qu
 
 export const DESKTOP = { viewport: { width: 1440, height: 900 }, colorScheme: "dark" };
 export const PROJECTOR = { ...DESKTOP, viewport: { width: 1280, height: 720 } };
-export const PHONE = { viewport: { width: 390, height: 844 }, colorScheme: "light", isMobile: true };
+export const PHONE = { viewport: PHONE_SIZE, colorScheme: "light", isMobile: true };
 export const light = (screen) => ({ ...screen, colorScheme: "light" });
 export const dark = (screen) => ({ ...screen, colorScheme: "dark" });
 export const reducedMotion = (screen) => ({ ...screen, reducedMotion: "reduce" });

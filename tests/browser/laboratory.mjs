@@ -3,7 +3,7 @@
 
 import { join } from "node:path";
 import { ROOT, tool } from "../../wasm/package/element/test/harness.mjs";
-import { expectFits, untilLaidOut, untilStill } from "./layout.mjs";
+import { expectFits, resize, untilLaidOut, untilStill } from "./layout.mjs";
 import { decodeLink } from "./link.mjs";
 import { settle, trackRenders } from "./renders.mjs";
 
@@ -36,6 +36,7 @@ const LABORATORY = ".app:not(.at-home, .learning)";
 /** The only screen without a run. */
 const CHALLENGE_LIST = "main.lessons";
 
+export const PHONE_SIZE = { width: 390, height: 844 };
 /** Below this width a selection does not open the side panel. */
 const PHONE_WIDTH_PX = 900;
 /** Poll intervals in milliseconds. Playwright's default grows to a second, during which a playing run moves on. */
@@ -211,7 +212,8 @@ export class Laboratory {
   }
 
   untilComputed() {
-    return this.untilShown("body:not(:has(.computing)) [data-node]");
+    // In a small window, a paper's figure shows only its logs.
+    return this.untilShown("body:not(:has(.computing)) :is([data-node], .log-only .log)");
   }
 
   async chooseScenario(id) {
@@ -486,6 +488,13 @@ export class Laboratory {
     return this.page.evaluate(dispatch, name);
   }
 
+  /** Runs until the next hit of a paper's rule, which it chooses from the debugger's list of all rules. */
+  async runUntilRule(name) {
+    await this.openPanel("debugger");
+    await this.click(this.page.locator(`[data-paper-rule="${name}"]`).first().getByRole("button").first());
+    await this.click("run-until");
+  }
+
   /** Steps forward until `locator` matches an element. */
   async stepUntil(locator) {
     const MAX_EVENTS = 400;
@@ -594,5 +603,14 @@ export class Laboratory {
     if (!playing) await untilStill(this.page);
     const file = [...test.info().titlePath.slice(1), name].join(" ").replace(/\W+/g, "-");
     await this.page.screenshot({ path: join(ROOT, "target/screenshots", `${file}.png`) });
+  }
+
+  /** Like `checkScreen`, and then again at the size of a phone. */
+  async checkScreenAndPhone(name) {
+    const { width, height } = this.page.viewportSize();
+    await this.checkScreen(name);
+    await resize(this.page, PHONE_SIZE.width, PHONE_SIZE.height);
+    await this.checkScreen(`${name} on a phone`);
+    await resize(this.page, width, height);
   }
 }

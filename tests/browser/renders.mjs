@@ -29,3 +29,23 @@ export function trackRenders() {
 
 /** Waits until the page has rendered the input so far, and has run its effects. */
 export const settle = (page) => page.evaluate(() => window.rendered());
+
+/**
+ * Performs steps of the form `[action, control, text]` in one task, so that no render can intervene. A control is a test
+ * ID, an ID or an element handle.
+ */
+export const withoutRender = (page, ...steps) =>
+  page.evaluate((steps) => {
+    const bubbles = true;
+    const actions = {
+      fill: (field, value) => Object.assign(field, { value }).dispatchEvent(new InputEvent("input", { bubbles })),
+      append: (field, text) => actions.fill(field, field.value + text),
+      change: (field, value) => Object.assign(field, { value }).dispatchEvent(new Event("change", { bubbles })),
+      press: (field, key) => field.dispatchEvent(new KeyboardEvent("keydown", { key, bubbles })),
+      click: (control) => control.click(),
+      submit: (field) => field.form.requestSubmit(),
+    };
+    const find = (name) => document.querySelector(`[data-testid=${name}], #${name}`);
+    for (const [action, control, text] of steps)
+      actions[action](control instanceof Element ? control : find(control), text);
+  }, steps);
