@@ -43,8 +43,9 @@ async function pick(lab, selector) {
   await (lab.hasTouch ? lab.page.touchscreen.tap(x, y) : lab.page.mouse.click(x, y));
 }
 
-onScreens([reducedMotion(DESKTOP), reducedMotion(SMALL_PHONE)], () => {
-  test("a pointer holds and delivers a message, and cuts a link", async ({ lab, page }) => {
+async function useMenusByPointer(lab) {
+  const { page } = lab;
+  await test.step("a pointer holds and delivers a message, and cuts a link", async () => {
     const held = page.locator(".message.held");
     const tools = page.locator(".cluster .tools").getByRole("button");
     await lab.open();
@@ -62,7 +63,7 @@ onScreens([reducedMotion(DESKTOP), reducedMotion(SMALL_PHONE)], () => {
     await expect(held).toHaveCount(0);
     await lab.click("undo");
     await expect(held).toHaveCount(1);
-    await expect(tools).toHaveAccessibleName("Redo");
+    await expect(tools.last()).toHaveAccessibleName("Redo");
 
     await lab.press("1");
     await pick(lab, ".lane");
@@ -73,7 +74,7 @@ onScreens([reducedMotion(DESKTOP), reducedMotion(SMALL_PHONE)], () => {
     await expect(page.locator(".lane.cut")).toHaveCount(0);
   });
 
-  test("each page of a node's menu fits the picture", async ({ lab, page }) => {
+  await test.step("each page of a node's menu fits the picture", async () => {
     await lab.openAt("pbft-silent-primary", 0.2);
     for (const [node, item] of [
       ["n1", "menu-more"],
@@ -91,7 +92,7 @@ onScreens([reducedMotion(DESKTOP), reducedMotion(SMALL_PHONE)], () => {
     expect(await axe(page)).toEqual([]);
   });
 
-  test("a challenge offers its moves at the node", async ({ lab, page }) => {
+  await test.step("a challenge offers its moves at the node", async () => {
     await lab.open("#challenge=elect-n5");
     await lab.click(lab.node("n5").locator(".name"));
     await expectMenuAt(lab.nodeButton("n5"));
@@ -100,58 +101,68 @@ onScreens([reducedMotion(DESKTOP), reducedMotion(SMALL_PHONE)], () => {
     await expect(page.getByTestId("challenge")).toHaveAttribute("data-moves", "1");
     await expect(page.getByTestId("action-menu")).toHaveCount(0);
   });
-});
+}
 
-test("the keyboard drops a message, cuts a link and partitions", async ({ lab, page }) => {
-  const choose = async (...items) => {
-    await lab.press("1", "a");
-    await expect(page.getByTestId("menu-crash")).toBeFocused();
-    for (const item of items) {
-      await lab.tabTo(`menu-${item}`);
+onScreens([reducedMotion(DESKTOP)], () => {
+  test("the action menu works by mouse and keyboard", async ({ lab, page }) => {
+    await useMenusByPointer(lab);
+
+    await test.step("the keyboard drops a message, cuts a link and partitions", async () => {
+      const choose = async (...items) => {
+        await lab.press("1", "a");
+        await expect(page.getByTestId("menu-crash")).toBeFocused();
+        for (const item of items) {
+          await lab.tabTo(`menu-${item}`);
+          await lab.press("Enter");
+        }
+      };
+      await lab.open();
+      await lab.stepUntil(page.getByTestId("message").nth(3));
+      for (const [list, item, firstAction, action, result] of [
+        ["messages", "message", "deliver", "drop", ".loss"],
+        ["links", "link", "cut", "cut", ".lane.cut"],
+      ]) {
+        await choose("more", list, item);
+        await expect(page.getByTestId(`menu-${firstAction}`).first()).toBeFocused();
+        await lab.edit(() => lab.pressByKeys(page.getByTestId(`menu-${action}`).first()));
+        await expect(page.locator(`.cluster ${result}`)).toHaveCount(1);
+      }
+      await choose("partition");
+      await lab.press("2", "Enter");
+      await expect(page.getByTestId("quorum").filter({ hasText: "2 of 5" })).toBeVisible();
+    });
+
+    await test.step("the keyboard steps through a bundle and drops one of its messages", async () => {
+      const selected = page.locator(".message.selected");
+      await lab.open();
+      await lab.stepUntil(page.getByTestId("message").nth(3));
+      await pick(lab, ".message");
+      await lab.edit(() => lab.click("menu-duplicate"));
+      await expect(selected).toContainText("(1 of 2)");
+      await lab.press("a");
+      await expect(page.getByTestId("menu-next-message")).toBeFocused();
       await lab.press("Enter");
-    }
-  };
-  await lab.open();
-  await lab.stepUntil(page.getByTestId("message").nth(3));
-  for (const [list, item, firstAction, action, result] of [
-    ["messages", "message", "deliver", "drop", ".loss"],
-    ["links", "link", "cut", "cut", ".lane.cut"],
-  ]) {
-    await choose("more", list, item);
-    await expect(page.getByTestId(`menu-${firstAction}`).first()).toBeFocused();
-    await lab.edit(() => lab.pressByKeys(page.getByTestId(`menu-${action}`).first()));
-    await expect(page.locator(`.cluster ${result}`)).toHaveCount(1);
-  }
-  await choose("partition");
-  await lab.press("2", "Enter");
-  await expect(page.getByTestId("quorum").filter({ hasText: "2 of 5" })).toBeVisible();
+      await expect(selected).toContainText("(2 of 2)");
+      await expect(page.getByTestId("menu-next-message")).toBeFocused();
+      // Commands apply to the copy that arrives first.
+      if (!(await page.getByTestId("menu-drop").count())) await lab.press("Enter");
+      await lab.tabTo("menu-drop");
+      await lab.edit(() => lab.press("Enter"));
+      await expect(page.locator(".cluster .loss")).toHaveCount(1);
+      await expect(page.getByTestId("message")).toHaveCount(4);
+    });
+
+    await test.step("the lanes have the same menu", async () => {
+      await lab.open();
+      await lab.showView("lanes");
+      await lab.press("2");
+      await lab.checkScreen("docked");
+      await lab.actOnNode("crash");
+      await expect(page.getByTestId("menu-restart")).toBeVisible();
+    });
+  });
 });
 
-test("the keyboard steps through a bundle and drops one of its messages", async ({ lab, page }) => {
-  const selected = page.locator(".message.selected");
-  await lab.open();
-  await lab.stepUntil(page.getByTestId("message").nth(3));
-  await pick(lab, ".message");
-  await lab.edit(() => lab.click("menu-duplicate"));
-  await expect(selected).toContainText("(1 of 2)");
-  await lab.press("a");
-  await expect(page.getByTestId("menu-next-message")).toBeFocused();
-  await lab.press("Enter");
-  await expect(selected).toContainText("(2 of 2)");
-  await expect(page.getByTestId("menu-next-message")).toBeFocused();
-  // Commands apply to the copy that arrives first.
-  if (!(await page.getByTestId("menu-drop").count())) await lab.press("Enter");
-  await lab.tabTo("menu-drop");
-  await lab.edit(() => lab.press("Enter"));
-  await expect(page.locator(".cluster .loss")).toHaveCount(1);
-  await expect(page.getByTestId("message")).toHaveCount(4);
-});
-
-test("the lanes have the same menu", async ({ lab, page }) => {
-  await lab.open();
-  await lab.showView("lanes");
-  await lab.press("2");
-  await lab.checkScreen("docked");
-  await lab.actOnNode("crash");
-  await expect(page.getByTestId("menu-restart")).toBeVisible();
+onScreens([reducedMotion(SMALL_PHONE)], () => {
+  test("the action menu works by touch", ({ lab }) => useMenusByPointer(lab));
 });
