@@ -1,46 +1,68 @@
 // Audits the Laboratory with axe-core. Only serious and critical violations count.
 
-import { DESKTOP, PHONE, axe, expect, light, onScreens, test } from "../browser/fixtures.mjs";
+import { PHONE, axe, expect, onScreens, test } from "../browser/fixtures.mjs";
 import { untilStill } from "../browser/layout.mjs";
 
-async function audit(page, view) {
+const IMPACTS = ["serious", "critical"];
+/** The rules whose results depend on the theme. */
+const COLOUR_RULES = { runOnly: ["color-contrast", "link-in-text-block"] };
+
+async function audit(page, view, options) {
   await untilStill(page);
-  expect(await axe(page, ["serious", "critical"]), view).toEqual([]);
+  expect(await axe(page, IMPACTS, options), view).toEqual([]);
 }
 
-onScreens([DESKTOP, light(DESKTOP)], () => {
-  test("axe passes in every view", async ({ lab, page }) => {
-    await lab.openAt("leader-lost", 0.8);
-    await audit(page, "ring and log");
-    await lab.selectNode("n2");
-    await audit(page, "inspector");
-    for (const view of ["lanes", "log"]) {
-      await lab.showView(view);
-      await audit(page, view);
-    }
+async function auditThemes(lab, view) {
+  for (const [colorScheme, options] of [["dark"], ["light", COLOUR_RULES]]) {
+    await lab.page.emulateMedia({ colorScheme });
+    await lab.expectTheme(colorScheme);
+    await audit(lab.page, `${view}, ${colorScheme}`, options);
+  }
+}
+
+/** Shows each view and dialog of the Laboratory, and calls `check(name)`. */
+async function forEachView(lab, check) {
+  const showAndCheck = (name, show) =>
+    test.step(name, async () => {
+      await show();
+      await check(name);
+    });
+  await showAndCheck("ring and log", () => lab.openAt("leader-lost", 0.8));
+  await showAndCheck("inspector", () => lab.selectNode("n2"));
+  await lab.closeSheet();
+  for (const view of ["lanes", "log"]) await showAndCheck(view, () => lab.showView(view));
+  await showAndCheck("help", async () => {
     await lab.press("?");
-    await expect(page.getByTestId("help")).toBeVisible();
-    await audit(page, "help");
-    await lab.press("Escape");
-    await lab.openTool("share");
-    await expect(page.getByTestId("copy-link")).toBeVisible();
-    await audit(page, "share dialog");
-    await lab.press("Escape", "l");
-    await expect(page.locator(".app.lecture")).toBeVisible();
-    for (const key of ["1", "2", "3"]) {
-      await lab.press(key);
-      await audit(page, `lecture mode, view ${key}`);
-    }
-    await lab.openAt("pbft-members", 1.9);
-    await audit(page, "tallies");
+    await expect(lab.page.getByTestId("help")).toBeVisible();
   });
+  await lab.press("Escape");
+  await showAndCheck("share dialog", async () => {
+    await lab.openTool("share");
+    await expect(lab.page.getByTestId("copy-link")).toBeVisible();
+  });
+  await lab.press("Escape");
+}
+
+test("axe passes in every view", ({ lab }) => forEachView(lab, (view) => auditThemes(lab, view)));
+
+test("axe passes in lecture mode and on the tallies", async ({ lab, page }) => {
+  await lab.openAt("leader-lost", 0.8);
+  await lab.selectNode("n2");
+  await lab.press("l");
+  await expect(page.locator(".app.lecture")).toBeVisible();
+  for (const key of ["1", "2", "3"]) {
+    await lab.press(key);
+    await auditThemes(lab, `lecture mode, view ${key}`);
+  }
+  await lab.openAt("pbft-members", 1.9);
+  await auditThemes(lab, "tallies");
 });
 
 onScreens([PHONE], () => {
   test("axe passes on a phone", async ({ lab, page }) => {
-    await lab.openAt("leader-lost", 0.8);
-    await audit(page, "stage");
-    await lab.inInspector(() => audit(page, "inspector"));
+    await forEachView(lab, (view) => audit(page, view));
+    await lab.openAt("pbft-members", 1.9);
+    await audit(page, "tallies");
   });
 });
 
