@@ -1,7 +1,7 @@
 // Tests that Live shows an application's own cluster, whose nodes are separate processes.
 
 import { analyzeLogs, whileDepositing, withBank } from "../browser/bank.mjs";
-import { expect, test } from "../browser/fixtures.mjs";
+import { EXTRAS, expect, test } from "../browser/fixtures.mjs";
 
 // In one worker, the tests cannot choose the same ports.
 test.describe.configure({ mode: "default" });
@@ -28,12 +28,6 @@ for (const [protocol, size, ruleName] of [
       await lab.expectStatus(old.id, "unknown");
       expect((await lab.leader(old.id)).term).toBeGreaterThan(old.term);
       await lab.checkScreen("new leader");
-      if (protocol === "raft") {
-        const { lanes, leaders } = analyzeLogs(nodes);
-        const names = leaders.map(({ leader }) => lanes[leader].name);
-        expect(names).toContain(old.id);
-        expect(names.at(-1)).not.toBe(old.id);
-      }
 
       await expect(page.getByTestId("latency")).toBeAttached();
       await lab.openPanel("events");
@@ -46,13 +40,24 @@ for (const [protocol, size, ruleName] of [
       await lab.checkScreen("request");
       await lab.click("follow");
 
-      await lab.openPanel("debugger");
-      const rule = page.locator(`[data-paper-rule="${ruleName}"]`).first();
-      await lab.click(rule.getByRole("button").first());
-      await lab.click("run-until");
+      await lab.runUntilRule(ruleName);
       const breakpoint = page.locator(`.selected[data-paper-rule="${ruleName}"]`);
       await whileDepositing(nodes[survivor], ["eve 1"], () =>
         expect(breakpoint).toHaveAttribute("data-outcome", "passed"),
       );
     }));
 }
+
+test("the analyzer finds the leader change in a bank's logs", EXTRAS, ({ lab }) =>
+  withBank("raft", async ({ live, nodes }) => {
+    await lab.open(live);
+    const old = await lab.leader();
+    await nodes[old.id].kill();
+    const survivor = nodes[old.id === "n1" ? "n2" : "n1"];
+    await whileDepositing(survivor, ["bob 2"], () => lab.untilCommitted("bob +2", 2));
+    const { lanes, leaders } = analyzeLogs(nodes);
+    const names = leaders.map(({ leader }) => lanes[leader].name);
+    expect(names).toContain(old.id);
+    expect(names.at(-1)).not.toBe(old.id);
+  }),
+);

@@ -1,7 +1,7 @@
 // Tests the badge that `./run` adds to each page while it builds. tests/run covers its states.
 
 import { join } from "node:path";
-import { ROOT, expect, test } from "../browser/fixtures.mjs";
+import { EXTRAS, ROOT, expect, test } from "../browser/fixtures.mjs";
 import { resize } from "../browser/layout.mjs";
 
 /** The stage with the longest name. */
@@ -9,20 +9,6 @@ const STATUS = { build: "1-dev", live: true, stages: [{ name: "Optimised modules
 
 /** The smallest width of each form of the header and of the badge, and a common one. */
 const WIDTHS = [1000, 1101, 1201, 1400, 1440];
-
-/** Each page, with the steps that show its fullest header. */
-const PAGES = {
-  "#": (page) => page.getByTestId("crash-leader").waitFor(),
-  "#laboratory": (page) => page.locator("[data-node]").first().waitFor(),
-  "#learn": (page) => page.getByTestId("choice-0").waitFor(),
-  "analysis.html": (page) =>
-    page
-      .getByTestId("example")
-      .click()
-      .then(() => page.getByTestId("lanes").waitFor()),
-  "map.html": (page) => page.locator('#map[data-pace="paused"]').waitFor(),
-  "snippets.html": (page) => page.locator(".ends").waitFor(),
-};
 
 test.use({ reducedMotion: "reduce" });
 
@@ -57,17 +43,52 @@ function findCovered() {
     .map((control) => control.ariaLabel ?? control.textContent);
 }
 
-for (const [address, arrange] of Object.entries(PAGES)) {
-  test(`the build badge covers no control of ${address}`, async ({ lab, page }) => {
-    await lab.visit(address);
-    await addBadge(page);
-    await arrange(page);
-    for (const width of WIDTHS) {
-      await resize(page, width, 900);
-      await expect(page.locator(".run-badge summary")).toBeInViewport();
-      expect.soft(await page.evaluate(findCovered), `at ${width} px`).toEqual([]);
-    }
-    await page.locator(".run-badge summary").click();
-    await page.getByText("searches are slower").click();
-  });
+async function expectNothingCovered(page) {
+  for (const width of WIDTHS) {
+    await resize(page, width, 900);
+    await expect(page.locator(".run-badge summary")).toBeInViewport();
+    expect.soft(await page.evaluate(findCovered), `at ${width} px`).toEqual([]);
+  }
+  await page.locator(".run-badge summary").click();
+  await page.getByText("searches are slower").click();
+  await page.locator(".run-badge summary").click();
 }
+
+test("the build badge covers no control of the main page", async ({ lab, page }) => {
+  await lab.visit("#");
+  await addBadge(page);
+  for (const [fragment, control] of [
+    ["", page.getByTestId("crash-leader")],
+    ["#laboratory", lab.scenarioPicker],
+    ["#learn", page.getByTestId("choice-0")],
+  ]) {
+    await test.step(fragment || "the first screen", async () => {
+      if (fragment) await lab.open(fragment);
+      await control.waitFor();
+      await expectNothingCovered(page);
+    });
+  }
+});
+
+test("the build badge covers no control of snippets.html", async ({ lab, page }) => {
+  await lab.visit("snippets.html");
+  await addBadge(page);
+  await page.locator(".ends").waitFor();
+  await expectNothingCovered(page);
+});
+
+test("the build badge covers no control of analysis.html", EXTRAS, async ({ lab, page }) => {
+  await lab.visit("analysis.html");
+  await addBadge(page);
+  // The header is fullest with an open analysis.
+  await page.getByTestId("example").click();
+  await page.getByTestId("lanes").waitFor();
+  await expectNothingCovered(page);
+});
+
+test("the build badge covers no control of map.html", EXTRAS, async ({ lab, page }) => {
+  await lab.visit("map.html");
+  await addBadge(page);
+  await page.locator('#map[data-pace="paused"]').waitFor();
+  await expectNothingCovered(page);
+});

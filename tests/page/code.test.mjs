@@ -2,7 +2,7 @@
 
 import { readFileSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
-import { DESKTOP, DIST, PHONE, ROOT, axe, expect, ignoreMessages, onScreens, test } from "../browser/fixtures.mjs";
+import { DESKTOP, DIST, PHONE, ROOT, acrossScreens, axe, expect, ignoreMessages, test } from "../browser/fixtures.mjs";
 
 const CHECK = "append.previous-entry";
 const REJECTION = `#scenario=raft-figure-7&rule=${CHECK}`;
@@ -26,48 +26,63 @@ async function expectSource(page, rule) {
   );
 }
 
-onScreens([DESKTOP, { ...PHONE, viewport: { width: 390, height: 664 } }], () => {
-  test("the handler loads on demand, and marks its rules by outcome", async ({ lab, page }) => {
-    const downloads = () => page.fetched.filter((path) => path.includes("/code/")).map((path) => basename(path));
-    await lab.visit(REJECTION);
-    const values = await page.locator(`[data-paper-rule="${CHECK}"] code`).textContent();
+// The subpath shows that the listing's files have relative URLs.
+test.use({ siteOptions: { dir: dirname(DIST) } });
+
+test("the Code tab shows the handler's source", async ({ lab, page, site }) => {
+  const root = `${site.url}/${basename(DIST)}/`;
+  const downloads = () => page.fetched.filter((path) => path.includes("/code/")).map((path) => basename(path));
+
+  await test.step("the handler loads on demand", async () => {
+    await lab.load(root + REJECTION);
+    await page.locator(`[data-paper-rule="${CHECK}"]`).waitFor();
     expect(downloads()).toEqual([]);
-
-    await openTab(lab, "Code");
-    await expect(label(page, CHECK)).toBeInViewport({ ratio: 0.9 });
-    await expect(label(page, CHECK)).toContainText("failed");
-    await expect(label(page, CHECK)).toContainText(values);
-    await expect(label(page, "append.term")).toContainText("passed");
-    await expect(label(page, "append.store")).toContainText("not reached");
-    await expect(page.locator(".code-keyword", { hasText: "return" }).first()).toBeAttached();
-    await expectSource(page, CHECK);
-    expect(downloads().sort()).toEqual(["listing.css", "listing.js", "raft.json"]);
-    await lab.checkScreen("code");
-    expect(await axe(page)).toEqual([]);
-
-    await page.locator("handler-code").press("End");
-    await expect(page.locator(".code-line").last()).toBeInViewport();
-    await openTab(lab, "Rules");
-    await lab.click("replay-rule");
-    await openTab(lab, "Code");
-    await expect(label(page, CHECK)).toContainText("switched off");
   });
-});
 
-test.describe("under a subpath", () => {
-  test.use({ siteOptions: { dir: dirname(DIST) } });
-
-  test("a failed download shows an error, and can be retried", async ({ lab, page, site }) => {
+  await test.step("a failed download shows an error, and can be retried", async () => {
     await page.route("**/code/*", (route) => route.abort());
-    await lab.open(`${site.url}/${basename(DIST)}/#scenario=pbft-normal-case&rule=prepared.quorum`);
+
     await openTab(lab, "Code");
     await expect(page.locator("handler-code").getByRole("alert")).toContainText("failed to load");
 
     await page.unroute("**/code/*");
     await page.getByRole("button", { name: "Try again" }).press("Enter");
-    await expect(label(page, "prepared.quorum")).toBeInViewport();
+    await expect(label(page, CHECK)).toBeInViewport();
     await expect(page.locator("handler-code")).toBeFocused();
-    await expectSource(page, "prepared.quorum");
+    expect(new Set(downloads())).toEqual(new Set(["listing.css", "listing.js", "raft.json"]));
     ignoreMessages(page, /ERR_FAILED/);
+  });
+
+  await test.step("another protocol has its own source", async () => {
+    await lab.open(`${root}#scenario=pbft-normal-case&rule=prepared.quorum`);
+    await openTab(lab, "Code");
+    await expect(label(page, "prepared.quorum")).toBeInViewport();
+    await expectSource(page, "prepared.quorum");
+  });
+
+  await acrossScreens(page, [DESKTOP, { ...PHONE, viewport: { width: 390, height: 664 } }], async () => {
+    await test.step("the handler marks its rules by outcome", async () => {
+      await lab.open(root + REJECTION);
+      const values = await page.locator(`[data-paper-rule="${CHECK}"] code`).textContent();
+
+      await openTab(lab, "Code");
+      await expect(label(page, CHECK)).toBeInViewport({ ratio: 0.9 });
+      await expect(label(page, CHECK)).toContainText("failed");
+      await expect(label(page, CHECK)).toContainText(values);
+      await expect(label(page, "append.term")).toContainText("passed");
+      await expect(label(page, "append.store")).toContainText("not reached");
+      await expect(page.locator(".code-keyword", { hasText: "return" }).first()).toBeAttached();
+      await expectSource(page, CHECK);
+
+      await lab.checkScreen("code");
+      expect(await axe(page)).toEqual([]);
+
+      await page.locator("handler-code").press("End");
+      await expect(page.locator(".code-line").last()).toBeInViewport();
+      await openTab(lab, "Rules");
+      await lab.click("replay-rule");
+      await openTab(lab, "Code");
+      await expect(label(page, CHECK)).toContainText("switched off");
+    });
   });
 });

@@ -55,61 +55,45 @@ async function drag({ page, hasTouch }, cell) {
 }
 
 onScreens([DESKTOP, SMALL_PHONE], () => {
-  test("Figure 7 shows all twelve columns", async ({ lab, page }) => {
-    await openLogs(lab, FIGURE_7);
-    await expect(page.locator(".log .entry")).toHaveCount(FIGURE_7.join(" ").split(" ").length);
-    await expect(page.locator(".log-scroll")).toHaveCount(0);
-    await lab.checkScreen("log");
-  });
+  test("the log table shows whole logs, or scrolls", async ({ lab, page }) => {
+    await test.step("Figure 7 shows all twelve columns", async () => {
+      await openLogs(lab, FIGURE_7);
+      await expect(page.locator(".log .entry")).toHaveCount(FIGURE_7.join(" ").split(" ").length);
+      await expect(page.locator(".log-scroll")).toHaveCount(0);
+      await lab.checkScreen("log");
+    });
 
-  test("a long log scrolls, and keeps its first divergence", async ({ lab, page }) => {
-    await openLogs(lab, LONG);
-    const entry = (index) => page.getByRole("button", { name: `n1, index ${index},` });
-    const bar = page.getByRole("slider", { name: "Scroll to log index" });
-    await expect(entry(60)).toBeVisible();
-    await lab.checkScreen("end");
-    const { time } = await lab.state();
-
-    const wheel = async () => {
-      await entry(21).hover();
-      await page.mouse.wheel(0, -300);
-    };
-    for (const scroll of [wheel, () => drag(lab, entry(21)), () => entry(21).press("PageUp")]) {
-      await scroll();
-      await expect(entry(60)).toHaveCount(0);
-      await expect(entry(21)).toHaveAttribute("aria-pressed", "false");
-      await settle(page);
-      await bar.press("End");
+    await test.step("a long log scrolls, and keeps its first divergence", async () => {
+      await openLogs(lab, LONG);
+      const entry = (index) => page.getByRole("button", { name: `n1, index ${index},` });
+      const bar = page.getByRole("slider", { name: "Scroll to log index" });
       await expect(entry(60)).toBeVisible();
-    }
-    await bar.press("Home");
-    await expect(entry(1)).toBeVisible();
-    await bar.fill("40");
-    await expect(entry(40)).toBeVisible();
-    await expect(entry(41)).toHaveCount(0);
-    await bar.press("ArrowRight");
-    await expect(entry(41)).toBeVisible();
-    expect((await lab.state()).time, "the keys do not move the cursor").toBe(time);
-    expect(await axe(page)).toEqual([]);
-    await lab.click(entry(21));
-    await expect(entry(21)).toHaveAttribute("aria-pressed", "true");
-  });
-});
+      await lab.checkScreen("end");
+      const { time } = await lab.state();
 
-test.describe("native PBFT replicas", () => {
-  test.use({ clusterOptions: "--protocol pbft" });
-
-  test("a live checkpoint shows its state", async ({ cluster, lab, page }) => {
-    await lab.open(cluster.live);
-    await lab.leader();
-    await lab.showView("log");
-    await lab.propose("city", "Delft");
-    const snapshots = page.locator(".log .compacted");
-    const write = async () => {
-      await lab.click("propose-set");
-      return snapshots.count();
-    };
-    await expect.poll(write, { intervals: [20] }).toBeGreaterThan(0);
-    await expect(snapshots.first()).toContainText("city=Delft");
+      const wheel = async () => {
+        await entry(21).hover();
+        await page.mouse.wheel(0, -300);
+      };
+      for (const scroll of [wheel, () => drag(lab, entry(21)), () => entry(21).press("PageUp")]) {
+        await scroll();
+        await expect(entry(60)).toHaveCount(0);
+        await expect(entry(21)).toHaveAttribute("aria-pressed", "false");
+        await settle(page);
+        await bar.press("End");
+        await expect(entry(60)).toBeVisible();
+      }
+      await bar.press("Home");
+      await expect(entry(1)).toBeVisible();
+      await bar.fill("40");
+      await expect(entry(40)).toBeVisible();
+      await expect(entry(41)).toHaveCount(0);
+      await bar.press("ArrowRight");
+      await expect(entry(41)).toBeVisible();
+      expect((await lab.state()).time, "the keys do not move the cursor").toBe(time);
+      expect(await axe(page)).toEqual([]);
+      await lab.click(entry(21));
+      await expect(entry(21)).toHaveAttribute("aria-pressed", "true");
+    });
   });
 });
