@@ -91,6 +91,18 @@ test("the page attaches to native nodes, and controls them", async ({ cluster, l
     await lab.press("Escape");
   });
 
+  await test.step("the list follows a live cluster", async () => {
+    const list = page.getByTestId("event-list");
+    await lab.openTool("debugger");
+    await page.getByTestId("event-messages").check();
+    await expect.poll(() => list.evaluate(({ scrollTop }) => scrollTop)).toBeGreaterThan(3_000);
+    await list.press("ArrowUp");
+    await expect(list.getByRole("option", { selected: true })).toBeInViewport();
+    await expect(lab.reasons.or(page.locator(".paper-rule")).first()).toBeVisible();
+    await lab.closePanel();
+    await lab.click("follow");
+  });
+
   await test.step("a stopped cluster shows as offline, without actions", async () => {
     await lab.press("Escape", "1");
     await expect(page.getByTestId("menu-crash")).toBeAttached();

@@ -114,16 +114,6 @@ for (const [protocol, screen, change, rule] of [
         };
         await expect.poll(write, { intervals: [20] }).toBeGreaterThan(0);
       });
-
-      await test.step("the list follows a live cluster", async () => {
-        const list = page.getByTestId("event-list");
-        await lab.openTool("debugger");
-        await page.getByTestId("event-messages").check();
-        await expect.poll(() => list.evaluate(({ scrollTop }) => scrollTop)).toBeGreaterThan(3_000);
-        await list.press("ArrowUp");
-        await expect(list.getByRole("option", { selected: true })).toBeInViewport();
-        await expect(lab.reasons.or(page.locator(".paper-rule")).first()).toBeVisible();
-      });
     });
   });
 }
