@@ -1,7 +1,8 @@
 // Tests that the page is legible in a lecture hall, and that a speaker can present a run without a mouse.
 
-import { PROJECTOR, expect, light, onScreens, test } from "../browser/fixtures.mjs";
+import { PROJECTOR, expect, test } from "../browser/fixtures.mjs";
 import { expectClusterVisible, resize, untilStill } from "../browser/layout.mjs";
+import { inBothThemes } from "../browser/themes.mjs";
 
 test.use(PROJECTOR);
 
@@ -33,13 +34,38 @@ function findSmallText() {
     );
 }
 
-onScreens([PROJECTOR, light(PROJECTOR)], () => {
-  test("lecture mode uses large text", async ({ lab, page }) => {
-    const expectLarge = async (view) => {
-      await untilStill(page);
-      await expect.poll(() => page.evaluate(findSmallText), view).toEqual([]);
-      await lab.checkScreen(view);
-    };
+test("a run is presented on a projector", async ({ lab, page }) => {
+  await test.step("the presenter goes from step to step and blanks the screen", async () => {
+    await lab.open();
+    await lab.press("l");
+    const start = await lab.state();
+    await lab.press("PageDown");
+    const first = await lab.until(({ playing, seconds }) => !playing && seconds > start.seconds);
+    await expect(lab.hint).toContainText("candidate");
+    await lab.checkScreen("first step");
+
+    // A second press during playback jumps straight to the target.
+    await lab.press("PageDown", "PageDown");
+    const second = await lab.until(({ playing, seconds }) => !playing && seconds > first.seconds);
+    await lab.press("PageUp");
+    await lab.until(({ seconds }) => seconds < second.seconds);
+
+    await lab.press("b");
+    await expect(page.getByTestId("blank")).toBeVisible();
+    await lab.press("Space");
+    await expect(page.getByTestId("blank")).toHaveCount(0);
+    expect((await lab.state()).playing, "the key only restores the picture").toBe(false);
+    await lab.press("Escape");
+    await expect(page.locator(".app.lecture")).toHaveCount(0);
+  });
+
+  await test.step("lecture mode uses large text", async () => {
+    const expectLarge = (view) =>
+      inBothThemes(page, async (theme) => {
+        await untilStill(page);
+        await expect.poll(() => page.evaluate(findSmallText), view).toEqual([]);
+        await lab.checkScreen(`${view} ${theme}`);
+      });
     await lab.openAt("leader-lost", 0.8);
     await lab.press("l");
     await expect(page.locator(".app.lecture")).toBeVisible();
@@ -70,51 +96,28 @@ onScreens([PROJECTOR, light(PROJECTOR)], () => {
       await expect(page.locator(".board .row").first()).toBeVisible();
     }
   });
-});
 
-test("the presenter goes from step to step and blanks the screen", async ({ lab, page }) => {
-  await lab.open();
-  await lab.press("l");
-  const start = await lab.state();
-  await lab.press("PageDown");
-  const first = await lab.until(({ playing, seconds }) => !playing && seconds > start.seconds);
-  await expect(lab.hint).toContainText("candidate");
-  await lab.checkScreen("first step");
+  await test.step("a link carries a plain-text note and lecture mode", async () => {
+    const note = "Who can win? <img src=x onerror=alert(1)> <b>n2</b>";
+    await lab.openAt("leader-lost", 0.8);
+    await lab.openTool("share");
+    await page.getByTestId("note").fill(note);
+    await lab.click("in-lecture");
+    // Rendering again must not clear the tick.
+    await resize(page, 1281, 720);
+    await resize(page, 1280, 720);
+    await lab.checkScreen("dialog");
+    const link = await lab.copyLink();
+    await expect(page.locator(".app.lecture")).toHaveCount(0);
 
-  // A second press during playback jumps straight to the target.
-  await lab.press("PageDown", "PageDown");
-  const second = await lab.until(({ playing, seconds }) => !playing && seconds > first.seconds);
-  await lab.press("PageUp");
-  await lab.until(({ seconds }) => seconds < second.seconds);
-
-  await lab.press("b");
-  await expect(page.getByTestId("blank")).toBeVisible();
-  await lab.press("Space");
-  await expect(page.getByTestId("blank")).toHaveCount(0);
-  expect((await lab.state()).playing, "the key only restores the picture").toBe(false);
-  await lab.press("Escape");
-  await expect(page.locator(".app.lecture")).toHaveCount(0);
-});
-
-test("a link carries a plain-text note and lecture mode", async ({ lab, page }) => {
-  const note = "Who can win? <img src=x onerror=alert(1)> <b>n2</b>";
-  await lab.openAt("leader-lost", 0.8);
-  await lab.openTool("share");
-  await page.getByTestId("note").fill(note);
-  await lab.click("in-lecture");
-  // Rendering again must not clear the tick.
-  await resize(page, 1281, 720);
-  await resize(page, 1280, 720);
-  await lab.checkScreen("dialog");
-  const link = await lab.copyLink();
-  await expect(page.locator(".app.lecture")).toHaveCount(0);
-
-  await lab.open(link);
-  await expect(page.locator(".app.lecture")).toBeVisible();
-  await expect(page.getByTestId("shared-note")).toContainText(note);
-  await expect(page.locator(".from-link img, .from-link b")).toHaveCount(0);
-  await expectClusterVisible(page);
-  await lab.checkScreen("note");
-  await lab.click("note-close");
-  await expect(page.getByTestId("shared-note")).toHaveCount(0);
+    await lab.open();
+    await lab.open(link);
+    await expect(page.locator(".app.lecture")).toBeVisible();
+    await expect(page.getByTestId("shared-note")).toContainText(note);
+    await expect(page.locator(".from-link img, .from-link b")).toHaveCount(0);
+    await expectClusterVisible(page);
+    await lab.checkScreen("note");
+    await lab.click("note-close");
+    await expect(page.getByTestId("shared-note")).toHaveCount(0);
+  });
 });
