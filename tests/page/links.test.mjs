@@ -1,5 +1,6 @@
 // Tests that a share link restores the view, and how the page handles an invalid link.
 
+import { deflateRawSync } from "node:zlib";
 import { expect, test } from "../browser/fixtures.mjs";
 import { untilLaidOut } from "../browser/layout.mjs";
 import { decodeLink } from "../browser/link.mjs";
@@ -26,51 +27,6 @@ async function expectMoment(lab, { moment }) {
 
 const firstHalf = (text) => text.slice(0, text.length / 2);
 
-test("a link restores the cursor and manual actions", async ({ lab }) => {
-  const shared = await makeOwnRun(lab);
-  const link = await lab.share();
-  expect(link).toContain("#v1.");
-  await lab.open(link);
-  await expectMoment(lab, shared);
-  expect(await lab.notice.allTextContents()).toEqual([]);
-  await lab.checkScreen("opened");
-});
-
-test("a truncated link shows one error, and the first scenario plays", async ({ lab }) => {
-  await lab.open();
-  await lab.open(firstHalf(new URL(await lab.share()).hash));
-  await expect(lab.error).toContainText("link");
-  await expect(lab.notice).toHaveCount(1);
-  await expect(lab.nodes).toHaveCount(5);
-  await lab.checkScreen("error");
-  await lab.speedUp();
-  await lab.play();
-  await lab.leader();
-});
-
-test("a URL change opens its run unless the link is invalid", async ({ lab, page }) => {
-  const follow = (fragment) => page.evaluate((fragment) => (location.hash = fragment), fragment);
-  const shared = await makeOwnRun(lab);
-  const { hash } = new URL(await lab.share());
-  await lab.open();
-  await lab.openTool("inspector");
-  const initial = await lab.state();
-  expect(initial.time).not.toBe(shared.time);
-  await page.evaluate(() => (window.neverReloaded = true));
-  await follow(hash);
-  await expectMoment(lab, shared);
-  expect(await page.evaluate(() => window.neverReloaded)).toBe(true);
-
-  await follow(firstHalf(hash));
-  await expect(lab.error).toContainText(/link.*stays open/);
-  await expectMoment(lab, shared);
-  await lab.checkScreen("error");
-  await lab.click("undo");
-  await expectMoment(lab, initial);
-  await page.goBack();
-  await expectMoment(lab, shared);
-});
-
 /** Runs before the page's scripts. Holds requests to the worker until `window.release()`. */
 function holdWorkerRequests() {
   const post = Worker.prototype.postMessage;
@@ -84,65 +40,114 @@ function holdWorkerRequests() {
   };
 }
 
-test("a pending run shows progress without a verdict", async ({ lab, page }) => {
-  const shared = await makeOwnRun(lab);
-  const link = await lab.share();
-  await page.addInitScript(holdWorkerRequests);
-  await lab.visit(link);
-  await lab.openTool("about");
-  await expect(page.getByTestId("computing")).toContainText("Computing “");
-  await expect(lab.about).not.toContainText("opened from a link");
-  await lab.openTool("inspector");
-  await expect(lab.checks).toContainText("No verdict yet");
-  await expect(lab.checks).not.toContainText("✓");
-  await lab.checkScreen("computing");
+test("a link restores the view", async ({ lab, page }) => {
+  let shared;
+  let link;
 
-  await page.evaluate(() => window.release());
-  await expectMoment(lab, shared);
-  await expect(page.locator(".computing")).toHaveCount(0);
-  await expect(lab.checks).toContainText("✓");
-});
-
-test("a reload restores the run without stale state", async ({ lab, page }) => {
-  const parts = lab.about.or(lab.inspector).or(page.locator(".caption, .log, input"));
-  const texts = () => parts.evaluateAll((all) => all.map((part) => part.value ?? part.textContent));
-  const first = await makeOwnRun(lab);
-  await lab.chooseScenario("cut-off-leader");
-  await lab.seekToEnd();
-  await lab.press("1");
-  const second = await lab.until(({ seconds, position }) => {
-    const link = decodeLink(page.url());
-    return Math.abs(link.seconds - seconds) < 0.001 && position.includes(link.position);
+  await test.step("a link restores the cursor and manual actions", async () => {
+    shared = await makeOwnRun(lab);
+    link = await lab.share();
+    expect(link).toContain("#v1.");
+    await lab.open();
+    await lab.open(link);
+    await expectMoment(lab, shared);
+    expect(await lab.notice.allTextContents()).toEqual([]);
+    await lab.checkScreen("opened");
   });
-  expect(second.logs).not.toEqual(first.logs);
-  const before = await texts();
 
-  await page.reload();
-  await expectMoment(lab, second);
-  expect((await lab.state()).position).toBe(second.position);
-  await lab.press("1");
-  await expect(page.locator(".node.selected")).toBeAttached();
-  await expect.poll(texts).toEqual(before);
+  await test.step("a URL change opens its run unless the link is invalid", async () => {
+    const { hash } = new URL(link);
+    await lab.open();
+    await lab.openTool("inspector");
+    const initial = await lab.state();
+    expect(initial.time).not.toBe(shared.time);
+    await page.evaluate(() => (window.neverReloaded = true));
+    await lab.follow(hash);
+    await expectMoment(lab, shared);
+    expect(await page.evaluate(() => window.neverReloaded)).toBe(true);
 
-  await page.goBack();
-  await expectMoment(lab, first);
-  await page.goForward();
-  await expectMoment(lab, second);
+    await lab.follow(firstHalf(hash));
+    await expect(lab.error).toContainText(/link.*stays open/);
+    await expectMoment(lab, shared);
+    await lab.checkScreen("error");
+    await lab.click("undo");
+    await expectMoment(lab, initial);
+    await page.goBack();
+    await expectMoment(lab, shared);
+  });
+
+  await test.step("a reload restores the run without stale state", async () => {
+    const parts = lab.about.or(lab.inspector).or(page.locator(".caption, .log, input"));
+    const texts = () => parts.evaluateAll((all) => all.map((part) => part.value ?? part.textContent));
+    await lab.chooseScenario("cut-off-leader");
+    await lab.seekToEnd();
+    await lab.press("1");
+    const second = await lab.until(({ seconds, position }) => {
+      const link = decodeLink(page.url());
+      return Math.abs(link.seconds - seconds) < 0.001 && position.includes(link.position);
+    });
+    expect(second.logs).not.toEqual(shared.logs);
+    const before = await texts();
+
+    await page.reload();
+    await expectMoment(lab, second);
+    expect((await lab.state()).position).toBe(second.position);
+    await lab.press("1");
+    await expect(page.locator(".node.selected")).toBeAttached();
+    await expect.poll(texts).toEqual(before);
+
+    await page.goBack();
+    await expectMoment(lab, shared);
+    await page.goForward();
+    await expectMoment(lab, second);
+  });
+
+  await test.step("a link distinguishes simultaneous records", async () => {
+    await lab.openAt("lossy", 0.9);
+    let first = await lab.step(await lab.state());
+    let second = await lab.step(first);
+    while (second.time !== first.time) {
+      first = second;
+      second = await lab.step(first);
+    }
+    // A link that stored only the time would open after both events.
+    await lab.stepBack();
+    await lab.until(({ position }) => position === first.position);
+    const linkToFirst = await lab.share();
+    await lab.open();
+    await lab.open(linkToFirst);
+    await expect.poll(() => lab.state()).toMatchObject({ time: first.time, position: first.position });
+  });
+
+  await test.step("a pending run shows progress without a verdict", async () => {
+    await page.addInitScript(holdWorkerRequests);
+    await lab.visit(link);
+    await lab.openTool("about");
+    await expect(page.getByTestId("computing")).toContainText("Computing “");
+    await expect(lab.about).not.toContainText("opened from a link");
+    await lab.openTool("inspector");
+    await expect(lab.checks).toContainText("No verdict yet");
+    await expect(lab.checks).not.toContainText("✓");
+    await lab.checkScreen("computing");
+
+    await page.evaluate(() => window.release());
+    await expectMoment(lab, shared);
+    await expect(page.locator(".computing")).toHaveCount(0);
+    await expect(lab.checks).toContainText("✓");
+  });
 });
 
-test("a link distinguishes simultaneous records", async ({ lab }) => {
-  await lab.openAt("lossy", 0.9);
-  let first = await lab.step(await lab.state());
-  let second = await lab.step(first);
-  while (second.time !== first.time) {
-    first = second;
-    second = await lab.step(first);
-  }
-  // A link that stored only the time would open after both events.
-  await lab.stepBack();
-  await lab.until(({ position }) => position === first.position);
-  await lab.open(await lab.share());
-  await expect.poll(() => lab.state()).toMatchObject({ time: first.time, position: first.position });
+test("a truncated link shows one error, and the first scenario plays", async ({ lab }) => {
+  // A share link is deflated, so half of any deflated text ends as early as half of a link.
+  const deflated = deflateRawSync('name = "Truncated"\nprotocol = "raft"\nnodes = 3');
+  await lab.load(firstHalf(`#v1.${deflated.toString("base64url")}`));
+  await expect(lab.error).toContainText("link");
+  await expect(lab.notice).toHaveCount(1);
+  await expect(lab.nodes).toHaveCount(5);
+  await lab.checkScreen("error");
+  await lab.speedUp();
+  await lab.play();
+  await lab.leader();
 });
 
 test("a link that is followed while the page starts is not overwritten", async ({ lab, page }) => {

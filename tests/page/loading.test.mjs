@@ -15,16 +15,6 @@ import {
   test,
 } from "../browser/fixtures.mjs";
 
-test("a loaded page works without its server", async ({ cluster, lab }) => {
-  await lab.open(`${cluster.url}#laboratory`);
-  await cluster.stop();
-  await lab.crash("n1");
-  await lab.press("End");
-  await lab.leader("n1");
-  await lab.chooseScenario("pbft-silent-primary");
-  await expect(lab.nodes).toHaveCount(4);
-});
-
 /** Unlike `fetch`, returns the body without decompressing it. */
 async function download(url, headers) {
   const [response] = await once(get(url, { headers }), "response");
@@ -63,21 +53,32 @@ test("static files are compressed and cached", async ({ server }) => {
 });
 
 onScreens([light(DESKTOP)], () => {
-  test("a wasm load failure shows a themed error", async ({ lab, page }) => {
-    const message = page.locator("#not-there");
-    await page.route("**/*.wasm", (route) => route.abort());
-    await lab.visit("");
-    await expect(message).toBeVisible();
-    for (const text of ["has not started", "Error: ", "reload the page", "WebAssembly"])
-      await expect(message).toContainText(text);
-    await lab.expectTheme("light");
-    await expect(page.locator("body")).toHaveCSS("background-color", "rgb(243, 244, 247)");
-    await lab.checkScreen("error");
+  test("the page needs its server only to start", async ({ cluster, lab, page }) => {
+    await test.step("a wasm load failure shows a themed error", async () => {
+      const message = page.locator("#not-there");
+      await page.route("**/*.wasm", (route) => route.abort());
+      await lab.visit(cluster.url);
+      await expect(message).toBeVisible();
+      for (const text of ["has not started", "Error: ", "reload the page", "WebAssembly"])
+        await expect(message).toContainText(text);
+      await lab.expectTheme("light");
+      await expect(page.locator("body")).toHaveCSS("background-color", "rgb(243, 244, 247)");
+      await lab.checkScreen("error");
 
-    await page.unrouteAll();
-    await lab.open();
-    await expect(message).toBeHidden();
-    ignoreMessages(page, /ERR_FAILED/);
+      await page.unrouteAll();
+      await lab.load(`${cluster.url}#laboratory`);
+      await expect(message).toBeHidden();
+      ignoreMessages(page, /ERR_FAILED/);
+    });
+
+    await test.step("a loaded page works without its server", async () => {
+      await cluster.stop();
+      await lab.crash("n1");
+      await lab.press("End");
+      await lab.leader("n1");
+      await lab.chooseScenario("pbft-silent-primary");
+      await expect(lab.nodes).toHaveCount(4);
+    });
   });
 });
 
