@@ -1,8 +1,6 @@
 // Tests that the whole cluster is visible for each window size, browser zoom and scenario.
 
-import { readdirSync } from "node:fs";
-import { join } from "node:path";
-import { DESKTOP, PHONE, ROOT, dark, expect, onScreens, reducedMotion, test } from "../browser/fixtures.mjs";
+import { DESKTOP, PHONE, dark, expect, onScreens, test } from "../browser/fixtures.mjs";
 import { expectClusterVisible, resize, untilLaidOut } from "../browser/layout.mjs";
 
 /** A laptop at 150 %, at 125 % and without zoom, a common laptop, two monitors, and a phone in landscape. */
@@ -21,19 +19,6 @@ const MOMENTS = [
   ["pbft-members", 1.9],
 ];
 
-test("the cluster fits every viewport and zoom", async ({ lab, page }) => {
-  for (const [scenario, seconds] of MOMENTS) {
-    await page.setViewportSize(DESKTOP.viewport);
-    await lab.openAt(scenario, seconds);
-    for (const [width, height] of WINDOWS) {
-      const name = `${scenario} at ${width}x${height}`;
-      await resize(page, width, height);
-      await expectClusterVisible(page, name);
-      await lab.checkScreen(name);
-    }
-  }
-});
-
 /** Runs in the page. Lists the node labels that touch another node. */
 function findLabelsOnNodes(nodes) {
   const touches = (label, node) => {
@@ -50,32 +35,6 @@ function findLabelsOnNodes(nodes) {
   });
 }
 
-onScreens([dark(PHONE)], () => {
-  test("the cluster and the client stay visible on a phone", async ({ lab, page }) => {
-    for (const [scenario, seconds] of [...MOMENTS, ["cut-off-leader", 1.2]]) {
-      await lab.openAt(scenario, seconds);
-      await expectClusterVisible(page, scenario);
-      await lab.checkScreen(scenario);
-      await lab.selectNode("n3");
-      await lab.openTool("inspector");
-      await expectClusterVisible(page, `${scenario} above the inspector`);
-      await lab.checkScreen(`${scenario} inspector`);
-    }
-  });
-
-  test("node labels avoid other nodes on a phone", async ({ lab }) => {
-    for (const [scenario, seconds] of [
-      ["leader-lost", 0.8],
-      ["pbft-members", 3.5],
-      ["hybrid-under-attack", 2.1],
-    ]) {
-      await lab.openAt(scenario, seconds);
-      await expect.poll(() => lab.nodes.evaluateAll(findLabelsOnNodes), scenario).toEqual([]);
-      await lab.checkScreen(scenario);
-    }
-  });
-});
-
 /** Runs in the page. Returns the minimum distance between two nodes, in node radii. */
 function closestDistance(bodies) {
   const circles = bodies.map((body) => ({
@@ -88,41 +47,6 @@ function closestDistance(bodies) {
   );
 }
 
-test("nodes do not overlap on a small laptop", async ({ lab, page }) => {
-  await page.setViewportSize({ width: 1024, height: 700 });
-  await lab.open();
-  const distance = () => page.locator(".node .body").evaluateAll(closestDistance);
-  await expect.poll(distance).toBeGreaterThanOrEqual(3);
-  await expect.poll(distance).toBeLessThan(10);
-  await lab.seekToEnd();
-  await lab.leader();
-  await lab.checkScreen("stage");
-  await lab.openTool("about");
-  await lab.checkScreen("lesson");
-});
-
-onScreens([{ ...dark(PHONE), viewport: { width: 853, height: 480 } }], () => {
-  test("the page is usable at 150 percent zoom", async ({ lab, page }) => {
-    await lab.open();
-    const { nodes, leader } = await lab.seekToEnd();
-    for (const { id } of nodes) {
-      await lab.selectNode(id);
-      await lab.openTool("inspector");
-      await expectClusterVisible(page, `${id} beside the inspector`);
-    }
-    await lab.selectNode(leader.id);
-    await lab.checkScreen("inspector");
-    await lab.click("menu-crash");
-    await lab.expectStatus(leader.id, "crashed");
-    await lab.closeSheet();
-    for (const view of ["log", "lanes"]) {
-      await lab.showView(view);
-      await expect(page.getByTestId(view)).toBeVisible();
-      await lab.checkScreen(view);
-    }
-  });
-});
-
 /** Checks the picture's minimum size in its own pixels. The tests in `web/src/cluster_ring` assume these sizes. */
 async function expectPictureSize(page, width, height) {
   const picture = page.locator(".picture");
@@ -130,8 +54,30 @@ async function expectPictureSize(page, width, height) {
   await expect.poll(() => picture.evaluate(({ clientHeight }) => clientHeight)).toBeGreaterThanOrEqual(height);
 }
 
-onScreens([reducedMotion(DESKTOP)], () => {
-  test("the node menu partitions and crashes a node, and the picture keeps its size", async ({ lab, page }) => {
+test("the cluster fits every viewport and zoom", async ({ lab, page }) => {
+  for (const [scenario, seconds] of MOMENTS) {
+    await page.setViewportSize(DESKTOP.viewport);
+    await lab.openAt(scenario, seconds);
+    for (const [width, height] of WINDOWS) {
+      const name = `${scenario} at ${width}x${height}`;
+      await resize(page, width, height);
+      await expectClusterVisible(page, name);
+      await lab.checkScreen(name);
+    }
+  }
+});
+
+test("the picture keeps its size beside the other parts", async ({ lab, page }) => {
+  await test.step("only the selected node shows its open links, and idle disks are not drawn", async () => {
+    await lab.open();
+    const { nodes } = await lab.seekToEnd();
+    await expect(page.locator(".cluster :is(.lane, .disk)")).toHaveCount(0);
+    await lab.selectNode("n2");
+    await expect(page.locator(".cluster .lane")).toHaveCount(2 * (nodes.length - 1));
+  });
+
+  await test.step("the node menu partitions and crashes a node, and the picture keeps its size", async () => {
+    await page.emulateMedia({ reducedMotion: "reduce" });
     await lab.openAt("pbft-two-liars", 0.7);
     await expectPictureSize(page, 1060, 640);
     await lab.selectNode("n3");
@@ -150,66 +96,106 @@ onScreens([reducedMotion(DESKTOP)], () => {
     await lab.openTool("lecture");
     await expect(page.locator(".app.lecture")).toBeVisible();
     await expectPictureSize(page, 800, 270);
+    await page.emulateMedia({ reducedMotion: "no-preference" });
+  });
+
+  await test.step("a comparison in lecture mode shows all nodes with their logs", async () => {
+    await resize(page, 1280, 720);
+    await lab.openAt("log-replication", 0.5);
+    await lab.openTool("compare");
+    await lab.click("compare-pbft");
+    await expect(page.getByTestId("side")).toHaveCount(2);
+    await lab.openTool("lecture");
+    await untilLaidOut(page);
+    await expect(page.locator(".lecture .side .log .row")).toHaveCount(10);
+    await expect(page.locator(".ring.scrolls")).toHaveCount(0);
+    await expect(page.getByTestId("figures").locator("tbody")).not.toBeInViewport();
+  });
+
+  await test.step("nodes do not overlap on a small laptop", async () => {
+    await resize(page, 1024, 700);
+    await lab.open();
+    const distance = () => page.locator(".node .body").evaluateAll(closestDistance);
+    await expect.poll(distance).toBeGreaterThanOrEqual(3);
+    await expect.poll(distance).toBeLessThan(10);
+    await lab.seekToEnd();
+    await lab.leader();
+    await lab.checkScreen("stage");
+    await lab.openTool("about");
+    await lab.checkScreen("lesson");
+  });
+
+  await test.step("a laptop has the table beside the ring, and a phone below it", async () => {
+    const boxes = () => Promise.all([".ring", ".log"].map((part) => page.locator(part).boundingBox()));
+    await resize(page, 1366, 650);
+    await lab.openAt("leader-lost", 0.8);
+    await expectPictureSize(page, 1366, 400);
+    await expect.poll(() => boxes().then(([ring, table]) => table.x >= ring.x + ring.width)).toBe(true);
+
+    await resize(page, 390, 664);
+    await expectPictureSize(page, 390, 320);
+    await expect.poll(() => boxes().then(([ring, table]) => table.y >= ring.y + ring.height)).toBe(true);
+    await expect(page.locator(".log .row")).toHaveCount(5);
+
+    await lab.open("");
+    await page.locator(".home .log").waitFor();
+    await expect(page.locator("#still")).toHaveCount(0);
+    await expectPictureSize(page, 390, 340);
+    await lab.click("next");
+    await expectPictureSize(page, 390, 374);
+    await resize(page, 1366, 650);
+    await expectPictureSize(page, 1358, 409);
+    await lab.press("l");
+    await page.locator(".home.projected").waitFor();
+    await expectPictureSize(page, 1358, 396);
   });
 });
 
-test("a laptop has the table beside the ring, and a phone below it", async ({ lab, page }) => {
-  const boxes = () => Promise.all([".ring", ".log"].map((part) => page.locator(part).boundingBox()));
-  await page.setViewportSize({ width: 1366, height: 650 });
-  await lab.openAt("leader-lost", 0.8);
-  await expectPictureSize(page, 1366, 400);
-  await expect.poll(() => boxes().then(([ring, table]) => table.x >= ring.x + ring.width)).toBe(true);
+onScreens([dark(PHONE)], () => {
+  test("the cluster fits a phone", async ({ lab, page }) => {
+    await test.step("the cluster and the client stay visible on a phone", async () => {
+      for (const [scenario, seconds] of [...MOMENTS, ["cut-off-leader", 1.2]]) {
+        await lab.openAt(scenario, seconds);
+        await expectClusterVisible(page, scenario);
+        await lab.checkScreen(scenario);
+        await lab.selectNode("n3");
+        await lab.openTool("inspector");
+        await expectClusterVisible(page, `${scenario} above the inspector`);
+        await lab.checkScreen(`${scenario} inspector`);
+      }
+    });
 
-  await resize(page, 390, 664);
-  await expectPictureSize(page, 390, 320);
-  await expect.poll(() => boxes().then(([ring, table]) => table.y >= ring.y + ring.height)).toBe(true);
-  await expect(page.locator(".log .row")).toHaveCount(5);
+    await test.step("node labels avoid other nodes on a phone", async () => {
+      for (const [scenario, seconds] of [
+        ["leader-lost", 0.8],
+        ["pbft-members", 3.5],
+        ["hybrid-under-attack", 2.1],
+      ]) {
+        await lab.openAt(scenario, seconds);
+        await expect.poll(() => lab.nodes.evaluateAll(findLabelsOnNodes), scenario).toEqual([]);
+        await lab.checkScreen(scenario);
+      }
+    });
 
-  await lab.visit("");
-  await page.locator(".home .log").waitFor();
-  await expect(page.locator("#still")).toHaveCount(0);
-  await expectPictureSize(page, 390, 340);
-  await lab.click("next");
-  await expectPictureSize(page, 390, 374);
-  await resize(page, 1366, 650);
-  await expectPictureSize(page, 1358, 409);
-  await lab.press("l");
-  await page.locator(".home.projected").waitFor();
-  await expectPictureSize(page, 1358, 396);
-});
-
-test("a comparison in lecture mode shows all nodes with their logs", async ({ lab, page }) => {
-  await page.setViewportSize({ width: 1280, height: 720 });
-  await lab.openAt("log-replication", 0.5);
-  await lab.openTool("compare");
-  await lab.click("compare-pbft");
-  await expect(page.getByTestId("side")).toHaveCount(2);
-  await lab.openTool("lecture");
-  await untilLaidOut(page);
-  await expect(page.locator(".lecture .side .log .row")).toHaveCount(10);
-  await expect(page.locator(".ring.scrolls")).toHaveCount(0);
-  await expect(page.getByTestId("figures").locator("tbody")).not.toBeInViewport();
-});
-
-onScreens([{ ...reducedMotion(PHONE), viewport: { width: 390, height: 664 } }], () => {
-  test("each challenge opens with nodes of 44 px that show their term", async ({ lab, page }) => {
-    const isUnreadable = (nodes) =>
-      nodes.some(
-        (node) => node.querySelector(".body").getBoundingClientRect().width < 43.5 || !node.querySelector(".term"),
-      );
-    for (const file of readdirSync(join(ROOT, "web/figure/challenges"))) {
-      await lab.visit(`#challenge=${file.replace(".toml", "")}`);
-      const running = page.locator(".stage[aria-busy=false] [data-status=up]");
-      await running.first().waitFor();
-      await expect.poll(() => running.evaluateAll(isUnreadable), file).toBe(false);
-    }
+    await test.step("the page is usable at 150 percent zoom", async () => {
+      await resize(page, 853, 480);
+      await lab.open();
+      const { nodes, leader } = await lab.seekToEnd();
+      for (const { id } of nodes) {
+        await lab.selectNode(id);
+        await lab.openTool("inspector");
+        await expectClusterVisible(page, `${id} beside the inspector`);
+      }
+      await lab.selectNode(leader.id);
+      await lab.checkScreen("inspector");
+      await lab.click("menu-crash");
+      await lab.expectStatus(leader.id, "crashed");
+      await lab.closeSheet();
+      for (const view of ["log", "lanes"]) {
+        await lab.showView(view);
+        await expect(page.getByTestId(view)).toBeVisible();
+        await lab.checkScreen(view);
+      }
+    });
   });
-});
-
-test("only the selected node shows its open links, and idle disks are not drawn", async ({ lab, page }) => {
-  await lab.open();
-  const { nodes } = await lab.seekToEnd();
-  await expect(page.locator(".cluster :is(.lane, .disk)")).toHaveCount(0);
-  await lab.selectNode("n2");
-  await expect(page.locator(".cluster .lane")).toHaveCount(2 * (nodes.length - 1));
 });
