@@ -5,7 +5,7 @@ import { EXTRAS, ROOT, expect, test } from "../browser/fixtures.mjs";
 import { resize } from "../browser/layout.mjs";
 
 /** The stage with the longest name. */
-const STATUS = { build: "1-dev", live: true, stages: [{ name: "Optimised modules", state: "running" }] };
+const STATUS = { build: "1-dev", live: true, stages: [{ name: "Optimised pages", state: "running" }] };
 
 /** The smallest width of each form of the header and of the badge, and a common one. */
 const WIDTHS = [1000, 1101, 1201, 1400, 1440];
