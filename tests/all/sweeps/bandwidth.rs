@@ -64,7 +64,8 @@ fn measure(scenario: &Scenario) -> CatchUp {
     let log_bytes: u64 = entries.map(|entry| entry.payload.len() as u64).sum();
     let newest_node = scenario.voters.iter().filter_map(|node| simulation.node(*node)).max_by_key(|node| node.applied);
     let state_bytes = newest_node.expect("a voter").machine.snapshot().len() as u64;
-    let transfer = scenario.network.transmission_time(log_bytes.max(state_bytes));
+    let bytes_per_second = u64::from(scenario.network.bandwidth.expect("the links are limited").get());
+    let transfer = TimeDelta(log_bytes.max(state_bytes) * 1_000_000 / bytes_per_second);
 
     let mut contact_term = None;
     let mut duration = None;
