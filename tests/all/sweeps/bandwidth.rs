@@ -85,7 +85,6 @@ fn measure(scenario: &Scenario) -> CatchUp {
 }
 
 /// With `QUORUMSCOPE_SEEDS=all` and `--nocapture`, this reports on 300 runs.
-#[expect(clippy::disallowed_macros, reason = "the sweep is also a measurement")]
 fn assert_catches_up(protocol: ProtocolName) {
     let node_counts = if protocol.is_bft() { [4, 4, 7] } else { [3, 3, 5] };
     let mut failures = Vec::new();
