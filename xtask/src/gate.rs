@@ -91,10 +91,7 @@ pub fn run(names: &[String]) -> Result<ExitCode> {
     let program = env::current_exe()?;
     let command_of = |step: &Step| {
         let mut command = Command::new(&program);
-        command.arg("supervise");
-        if step.lane == Lane::Background {
-            command.arg("--low-priority");
-        }
+        command.arg("supervise").arg(format!("--nice={}", step.lane.nice()));
         command.arg("--").arg(&program).args(["step", step.name]);
         command
     };

@@ -177,8 +177,8 @@ enum Task {
     /// Run a command in its own session, and print the CPU time of all its descendants
     #[command(hide = true)]
     Supervise {
-        #[arg(long)]
-        low_priority: bool,
+        #[arg(long, default_value_t = 0)]
+        nice: u8,
         #[arg(required = true, last = true)]
         command: Vec<OsString>,
     },
@@ -238,7 +238,7 @@ fn start(task: Task) -> Result<ExitCode> {
         #[cfg(feature = "run")]
         Task::Run { pages, serve } => return run::serve(pages, &serve),
         Task::Step { name } => gate::run_step(&name)?,
-        Task::Supervise { low_priority, command } => return gate::supervise(&command, low_priority),
+        Task::Supervise { nice, command } => return gate::supervise(&command, nice),
         Task::Test { steps } => return gate::run(&steps),
     }
     Ok(ExitCode::SUCCESS)

@@ -21,8 +21,21 @@ pub enum Lane {
     Main,
     /// The optimised wasm builds, which often use only one core.
     Wasm,
-    /// Steps without short timeouts. They run at a low priority, mostly on the cores that the other lanes leave idle.
+    /// Steps without short timeouts. They mostly run on the cores that the other lanes leave idle.
     Background,
+}
+
+impl Lane {
+    /// The nice value of the lane's steps.
+    pub fn nice(self) -> u8 {
+        match self {
+            Self::Main => 0,
+            // A third of the main lane's share, so that the lints end early.
+            Self::Wasm => 5,
+            // A tenth. With less, a simulation could starve until its time limit.
+            Self::Background => 10,
+        }
+    }
 }
 
 /// One check of the test suite.

@@ -18,11 +18,11 @@ use std::{fs, thread};
 pub const CPU_PREFIX: &str = "CPU seconds: ";
 
 /// Runs `command`, prints its CPU time, and returns its exit code.
-pub fn supervise(command: &[OsString], is_low_priority: bool) -> Result<ExitCode> {
+pub fn supervise(command: &[OsString], nice: u8) -> Result<ExitCode> {
     let (program, arguments) = command.split_first().context("there is no command")?;
     start_session()?;
-    if is_low_priority {
-        lower_priority()?;
+    if nice > 0 {
+        lower_priority(nice)?;
     }
     #[cfg(target_os = "linux")]
     process::set_child_subreaper(Some(process::getpid()))?;
@@ -58,17 +58,16 @@ fn start_session() -> Result<()> {
     Ok(())
 }
 
-/// Gives this process and its future children a low scheduling priority.
-fn lower_priority() -> Result<()> {
-    // This leaves a step a tenth of the share of another. With less, a simulation could starve until its time limit.
-    const NICE: i32 = 10;
+/// Lowers the scheduling priority of this process and its future children.
+fn lower_priority(nice: u8) -> Result<()> {
     const AUTOGROUP: &str = "/proc/self/autogroup";
-    process::setpriority_process(None, NICE)?;
+    // Only root may raise its priority, and the user may have started the gate with `nice`.
+    process::setpriority_process(None, process::getpriority_process(None)?.max(nice.into()))?;
     // With autogroups, Linux compares nice values only within a session.
     if Path::new(AUTOGROUP).exists()
-        && let Err(error) = fs::write(AUTOGROUP, NICE.to_string())
+        && let Err(error) = fs::write(AUTOGROUP, nice.to_string())
     {
-        eprintln!("note: this step competes with the browser tests; cannot write {AUTOGROUP}: {error}");
+        eprintln!("note: this step competes with the tests in real time; cannot write {AUTOGROUP}: {error}");
     }
     Ok(())
 }
