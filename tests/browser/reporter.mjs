@@ -29,8 +29,10 @@ export default class CostReporter {
 
   onEnd() {
     console.log("\nThe slowest tests:");
-    for (const { title, seconds, loads } of this.#finished.toSorted((a, b) => b.seconds - a.seconds).slice(0, SLOWEST))
-      console.log(`${seconds.toFixed(1).padStart(8)} s ${String(loads).padStart(3)} loads  ${title}`);
-    console.log(`Page loads: ${this.#finished.reduce((sum, { loads }) => sum + loads, 0)}`);
+    for (const { title, seconds } of this.#finished.toSorted((a, b) => b.seconds - a.seconds).slice(0, SLOWEST))
+      console.log(`${seconds.toFixed(1).padStart(8)} s  ${title}`);
+    const loads = this.#finished.reduce((sum, { loads }) => sum + loads, 0);
+    // The tabs' tests start their own browsers, whose loads are not counted.
+    if (loads > 0) console.log(`Page loads: ${loads}`);
   }
 }
